@@ -275,6 +275,24 @@ describe('a node whose disk has damaged its file', () => {
     expect(lostCount).toBeGreaterThan(10);
   });
 
+  test('lists lost records in their places, also where a page of the index is lost besides', async () => {
+    const dir = temporaryDir();
+    await fillStore(dir);
+    const file = join(dir, 'data.mdb');
+    const bytes = readFileSync(file);
+    // Only in the index the length of a path stands before it.
+    for (const text of ['value 1300', '\n0key 600\0r'])
+      for (let at = bytes.indexOf(text); at >= 0; at = bytes.indexOf(text))
+        bytes.fill(0xff, at - (at % PAGE_BYTES), at - (at % PAGE_BYTES) + PAGE_BYTES);
+    writeFileSync(file, bytes);
+    const looked = await openReadOnly({ dir });
+    const { good, damaged } = await keysOf(looked);
+    await looked.close();
+    expect(damaged).toContain('key 1300');
+    expect([...damaged]).toEqual([...damaged].sort());
+    expect(good.size + damaged.size).toBe(1_500);
+  });
+
   test('takes nothing for lost that only cannot be read: it fails, and goes on reading', async () => {
     const dir = temporaryDir();
     await fillStore(dir);

@@ -6,13 +6,14 @@
  *     who the node is              a node of no name, so that there is somebody to ask
  */
 import { HearsayError } from '../../crdts/error.ts';
-import type { Key, OrderedStore, RangeOptions } from '../../crdts/store.ts';
+import type { Key, OrderedStore } from '../../crdts/store.ts';
 import { endOfKeys } from '../../crdts/stored-map.ts';
 import { endOfPrefix, SYSTEM } from '../../crdts/path.ts';
 import { IDENTITY_KEY, saveIdentity } from '../cluster/identity.ts';
 import type { Snapshot, Storage } from '../edges/storage/contract.ts';
 import { DamagedStorage } from '../edges/storage/damaged.ts';
 import { memoryStorage } from '../edges/storage/memory.ts';
+import { behindDamage } from '../inspect/readable.ts';
 
 /** Takes over `storage`. One that is whole is given back as it is. */
 export function legible(storage: Storage): Storage {
@@ -50,27 +51,6 @@ export const isAnyOf = (letters: readonly string[], start: Key, end: Key): boole
 
 /** Before them are those in which nodes say who they are. */
 const USERS: Key = `r\0\0${endOfPrefix(SYSTEM)}`;
-
-function* behindDamage(
-  store: OrderedStore,
-  start: Key,
-  end: Key,
-  { reverse = false, limit = Infinity }: RangeOptions = {},
-): Generator<readonly [Key, Uint8Array], void> {
-  for (let left = limit; start < end; ) {
-    try {
-      for (const entry of store.range(start, end, { reverse, limit: left })) {
-        yield entry;
-        left--;
-      }
-      return;
-    } catch (error) {
-      if (!(error instanceof HearsayError) || error.code !== 'PageDamaged') throw error;
-      if (reverse) end = error.facts['start'] as Key;
-      else start = error.facts['end'] as Key;
-    }
-  }
-}
 
 /** With an identity, where there are records and none is there; else as it is. */
 export function named(snapshot: Snapshot): Snapshot {

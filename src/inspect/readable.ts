@@ -3,11 +3,12 @@
  * its row can be read, and a value in it or its name makes no sense. Who wants all or nothing reads `soundRows` (sound.ts), which throws at
  * the first of them.
  */
-import type { Dot } from '../../crdts/dot.ts';
+import { DotIndex } from '../../crdts/dot-index.ts';
 import { type Engine, isDamage } from '../../crdts/engine.ts';
-import type { HearsayError } from '../../crdts/error.ts';
+import { HearsayError } from '../../crdts/error.ts';
 import type { Path } from '../../crdts/path.ts';
 import type { Row } from '../../crdts/record.ts';
+import type { Key, OrderedStore, RangeOptions } from '../../crdts/store.ts';
 import { isLegible } from './damage.ts';
 
 export interface ReadableRange {
@@ -51,7 +52,8 @@ export function* rowsOrGaps(
     // It was read ahead with others that are good.
     if (reverse) yield* rowsOrGaps(engine, gap.end, end, true);
     else yield* rowsOrGaps(engine, start, gap.start);
-    for (const path of gap.paths ?? pathsIn(engine, gap)) yield [path, null];
+    const paths = gap.paths ?? pathsIn(engine, gap);
+    for (const path of reverse ? paths.toReversed() : paths) yield [path, null];
     if (reverse) end = gap.start;
     else start = gap.end;
     if (start >= end) return;
@@ -83,20 +85,38 @@ function gapOf(error: unknown, from: Path, to: Path): Gap {
   return { start: first > from ? first : from, end: last < to ? last : to, paths: null };
 }
 
-const INDEXED_AT_ONCE = 1_000;
-
-/** What the index of events says of the records there, as far as that can be read. */
-function pathsIn(engine: Engine, { start, end }: Gap): Set<Path> {
+/** What the index of events says of the records there, as far as that can be read; in order. */
+function pathsIn({ store, shard }: Engine, { start, end }: Gap): Path[] {
+  const readable: OrderedStore = {
+    get: (key) => store.get(key),
+    range: (from, to, options) => behindDamage(store, from, to, options),
+    put: (key, value) => store.put(key, value),
+    delete: (key) => store.delete(key),
+  };
+  const index = new DotIndex(readable, (letter) => letter + String.fromCharCode(shard >> 8, shard & 0xff));
   const paths = new Set<Path>();
-  try {
-    for (let after: Dot | undefined; ; ) {
-      const page = engine.indexed(INDEXED_AT_ONCE, after);
-      for (const { path } of page) if (path >= start && path < end) paths.add(path);
-      after = page.at(-1);
-      if (page.length < INDEXED_AT_ONCE) return paths;
+  for (const [, path] of index.range('', '\u0100')) if (path >= start && path < end) paths.add(path);
+  return [...paths].sort();
+}
+
+/** As `store.range`, without what is on damaged pages. */
+export function* behindDamage(
+  store: OrderedStore,
+  start: Key,
+  end: Key,
+  { reverse = false, limit = Infinity }: RangeOptions = {},
+): Generator<readonly [Key, Uint8Array], void> {
+  for (let left = limit; start < end; ) {
+    try {
+      for (const entry of store.range(start, end, { reverse, limit: left })) {
+        yield entry;
+        left--;
+      }
+      return;
+    } catch (error) {
+      if (!(error instanceof HearsayError) || error.code !== 'PageDamaged') throw error;
+      if (reverse) end = error.facts['start'] as Key;
+      else start = error.facts['end'] as Key;
     }
-  } catch (error) {
-    if ((error as HearsayError).code !== 'PageDamaged') throw error;
-    return paths;
   }
 }
