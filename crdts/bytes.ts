@@ -16,6 +16,7 @@ export const encodeUtf8 = (text: string): Uint8Array => encoder.encode(text);
 export const ESCAPE = 1;
 
 const SLAB_BYTES = 8192;
+const SMALL_BYTES_MAX = SLAB_BYTES / 8;
 /** Of the buffer for large pieces. */
 const KEPT_BYTES_MAX = 2 ** 18;
 
@@ -31,6 +32,8 @@ const LONG_BYTES_MIN = 256;
  */
 export class Writer {
   #bytes: Uint8Array = new Uint8Array(0);
+  /** That of `#bytes`: to ask them for it, as `subarray` does, takes longer than to make a view. */
+  #memory = this.#bytes.buffer;
   /** Where the piece that is being written begins; before it lies what was given out. */
   #start = 0;
   #at = 0;
@@ -48,20 +51,20 @@ export class Writer {
   finish(): Uint8Array {
     const piece = this.view();
     const { length } = this.#bytes;
-    const isSmall = piece.length <= SLAB_BYTES / 8;
+    const isSmall = piece.length <= SMALL_BYTES_MAX;
     if (isSmall && length === SLAB_BYTES) {
       this.#start = this.#at;
       return piece;
     }
-    // A buffer that has grown is for the next large piece. Small ones would keep all of it.
-    if (isSmall || length > KEPT_BYTES_MAX) this.#bytes = new Uint8Array((this.#start = 0));
     this.reset();
-    return piece.slice();
+    // A buffer that has grown is for the next large piece. Small ones would keep all of it.
+    if (isSmall || length > KEPT_BYTES_MAX) this.#grow(0);
+    return new Uint8Array(piece);
   }
 
   /** What was written, in the writer's own memory: valid until it is used again. */
   view(): Uint8Array {
-    return this.#bytes.subarray(this.#start, this.#at);
+    return new Uint8Array(this.#memory, this.#start, this.length);
   }
 
   /** What was written, as a byte string. */
@@ -70,10 +73,14 @@ export class Writer {
   }
 
   #reserve(count: number): void {
-    if (this.#at + count <= this.#bytes.length) return;
+    if (this.#at + count > this.#bytes.length) this.#grow(count);
+  }
+
+  #grow(count: number): void {
     const written = this.view();
     // A large value comes at once, and little after it: twice its size would mostly be for the garbage collector.
     this.#bytes = new Uint8Array(Math.max(SLAB_BYTES, 2 * written.length + count + 99));
+    this.#memory = this.#bytes.buffer;
     this.#bytes.set(written);
     this.#start = 0;
     this.#at = written.length;
@@ -87,11 +94,12 @@ export class Writer {
   /** An integer of 0 … 2^53 − 1, 7 bits a byte, least first. */
   varint(value: number): void {
     this.#reserve(8);
-    while (value > 0x7f) {
-      this.#bytes[this.#at++] = (value % 128) | 0x80;
-      value = Math.floor(value / 128);
-    }
-    this.#bytes[this.#at++] = value;
+    const target = this.#bytes;
+    let at = this.#at;
+    // `|` sees the low 32 bits of any integer, and the array keeps 8 of them; `%` of a timestamp is a call into the C library.
+    for (; value > 0x7f; value = Math.floor(value / 128)) target[at++] = value | 0x80;
+    target[at] = value;
+    this.#at = at + 1;
   }
 
   /** An integer of ±(2^52 − 1): small magnitudes of either sign are short. */
@@ -148,15 +156,19 @@ export function copyEscaped(from: Uint8Array, to: Uint8Array, start: number, isE
   const target = words && new DataView(to.buffer, to.byteOffset);
   let at = start;
   for (let i = 0; i < length; i++) {
-    if (target !== null && i % 8 === 0) {
-      for (; i + 8 < length; i += 8, at += 8) {
-        const left = words!.getInt32(i);
-        const right = words!.getInt32(i + 4);
-        // Whether one of the eight bytes is below 2.
-        if ((((left - 0x02020202) & ~left) | ((right - 0x02020202) & ~right)) & 0x80808080) break;
-        target.setInt32(at, left);
-        target.setInt32(at + 4, right);
-      }
+    for (; target !== null && i + 8 < length; i += 8, at += 8) {
+      const left = words!.getInt32(i, true);
+      const right = words!.getInt32(i + 4, true);
+      target.setInt32(at, left, true);
+      target.setInt32(at + 4, right, true);
+      // The lowest bit that is set is in the first byte below 2.
+      const inLeft = (left - 0x02020202) & ~left & 0x80808080;
+      const found = inLeft || (right - 0x02020202) & ~right & 0x80808080;
+      if (found === 0) continue;
+      const plainCount = (inLeft === 0 ? 7 : 3) - (Math.clz32(found & -found) >> 3);
+      i += plainCount;
+      at += plainCount;
+      break;
     }
     let byte = from[i] as number;
     if (byte <= ESCAPE) {
@@ -174,6 +186,13 @@ export function copyEscaped(from: Uint8Array, to: Uint8Array, start: number, isE
 }
 
 const pieces = new Writer();
+
+/** A copy that keeps nothing large in memory. */
+export function copyOf(bytes: Uint8Array): Uint8Array {
+  if (bytes.length > SMALL_BYTES_MAX) return new Uint8Array(bytes);
+  pieces.reset().bytes(bytes);
+  return pieces.finish();
+}
 
 /** Reads what a `Writer` wrote; throws `Malformed` on anything else. */
 export class Reader {
@@ -234,12 +253,12 @@ export class Reader {
 
   /** As `blob`, but a copy, which keeps nothing else in memory. */
   blobCopy(): Uint8Array {
-    pieces.reset().bytes(this.blob());
-    return pieces.finish();
+    return copyOf(this.blob());
   }
 
   byteString(count: number): string {
-    return toByteString(this.bytes(count));
+    refuseUnless(count <= this.left, 'too short');
+    return byteStringAt(this.#bytes, this.at, (this.at += count));
   }
 
   byteStringBlob(): string {
@@ -281,13 +300,20 @@ export function concat(parts: readonly Uint8Array[]): Uint8Array {
 
 /** A call takes only so many arguments. */
 const CHARS_AT_ONCE = 4096;
+/** For short strings, by their length: a call takes a plain array in less than half the time of a view. */
+const codesByCount = Array.from({ length: 64 }, (_, count) => [...new Uint8Array(count)]);
 
 /** Bytes as a string of char codes 0–255. */
-export function toByteString(bytes: Uint8Array): string {
+export const toByteString = (bytes: Uint8Array): string => byteStringAt(bytes, 0, bytes.length);
+
+/** The same of a part: `from` and `to` lie within them. */
+export function byteStringAt(bytes: Uint8Array, from: number, to: number): string {
+  const half = (from + to) >>> 1;
+  if (to - from > CHARS_AT_ONCE) return byteStringAt(bytes, from, half) + byteStringAt(bytes, half, to);
+  const codes = codesByCount[to - from];
+  if (codes !== undefined) for (let i = from; i < to; i++) codes[i - from] = bytes[i] as number;
   // `apply`, not `...`: nine times as fast, and every path that is read goes through here.
-  if (bytes.length <= CHARS_AT_ONCE) return String.fromCharCode.apply(null, bytes as unknown as number[]);
-  const half = bytes.length >> 1;
-  return toByteString(bytes.subarray(0, half)) + toByteString(bytes.subarray(half));
+  return String.fromCharCode.apply(null, codes ?? (bytes.subarray(from, to) as unknown as number[]));
 }
 
 /** A string of char codes 0–255 as bytes. */

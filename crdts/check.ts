@@ -29,16 +29,19 @@ const PLAIN_REGISTER = /^0[\x02-\x7f]*\0r$/;
 
 /** As `decodeValue`, and makes nothing of bytes, which may be many, or of text in ASCII. */
 function checkValue(payload: Uint8Array): void {
-  if (payload[0] === TEXT) {
-    // `every` takes five times as long.
+  const isText = payload[0] === TEXT;
+  if (isText || payload[0] === BYTES) {
+    const last = payload.length - 1;
+    const plainMax = isText ? 0x7f : 0xff;
     let at = 1;
-    while ((payload[at] as number) > ESCAPE && (payload[at] as number) < 0x80) at++;
-    if (payload[at] === END && at === payload.length - 1) return;
+    // `every` takes five times as long, and so does `indexOf` of a short value.
+    for (; at < last; at++) {
+      const byte = payload[at] as number;
+      if (byte > ESCAPE && byte <= plainMax) continue;
+      if (byte !== ESCAPE || (payload[at + 1] !== 1 && payload[at + 1] !== 2)) break;
+      at++;
+    }
+    if (at === last && payload[last] === END) return;
   }
-  if (payload[0] !== BYTES) return void decodeValue(payload);
-  refuseUnless(payload.indexOf(END, 1) === payload.length - 1, 'a value');
-  for (let at = payload.indexOf(ESCAPE, 1); at >= 0; at = payload.indexOf(ESCAPE, at + 2)) {
-    const escaped = payload[at + 1];
-    refuseUnless(escaped === 1 || escaped === 2, 'a value');
-  }
+  decodeValue(payload);
 }

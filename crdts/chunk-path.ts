@@ -24,7 +24,7 @@ export const slotPath = (map: Path, kind: string, writer: string, slot: number):
  */
 export function documentsAt(path: Path): Path | null {
   const end = path.length - 2;
-  if (end < 0 || path.charCodeAt(end) !== 0) return null;
+  if (end < 0 || path.charCodeAt(end) !== 0 || !path.includes(CHUNKS)) return null;
   const start = path.lastIndexOf('\0', end - 1) + 2;
   return path.startsWith(MARK, start) ? path.slice(0, start + MARK.length) : null;
 }

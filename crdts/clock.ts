@@ -13,7 +13,6 @@
  */
 import { type Reader, refuseUnless, safeInteger, type Writer } from './bytes.ts';
 import type { Actor, Dot } from './dot.ts';
-import { firstIndex } from './search.ts';
 
 /** Sorted, inclusive, flat: [from, to, from, to, …]. */
 type Intervals = number[];
@@ -132,11 +131,11 @@ export class Clock implements DotSet {
 
   /** The intervals of one actor, `from` and `to` inclusive; a copy. */
   intervalsOf(actor: Actor): { from: number; to: number }[] {
-    const intervals = this.boundsOf(actor);
-    return Array.from({ length: intervals.length / 2 }, (_, i) => ({
-      from: intervals[2 * i] as number,
-      to: intervals[2 * i + 1] as number,
-    }));
+    const bounds = this.boundsOf(actor);
+    const intervals = [];
+    for (let i = 0; i < bounds.length; i += 2)
+      intervals.push({ from: bounds[i] as number, to: bounds[i + 1] as number });
+    return intervals;
   }
 
   /** From the actor's first dot on, as far as no gap is longer than `gapMax`; null when the actor has none. */
@@ -195,7 +194,11 @@ export function gapsIn(clock: Clock, actor: Actor, from: number, to: number): { 
   const intervals = clock.boundsOf(actor);
   const gaps: { from: number; to: number }[] = [];
   let next = from;
-  for (let at = firstEndingAtOrAfter(intervals, from); (intervals[at] as number) <= to; at += 2) {
+  for (
+    let at = firstEndingAtOrAfter(intervals, from);
+    at < intervals.length && (intervals[at] as number) <= to;
+    at += 2
+  ) {
     if ((intervals[at] as number) > next) gaps.push({ from: next, to: (intervals[at] as number) - 1 });
     next = (intervals[at + 1] as number) + 1;
   }
@@ -229,8 +232,16 @@ function readIntervals(reader: Reader): Intervals {
 }
 
 /** The index (even) of the first interval whose end is >= n; the length when there is none. */
-const firstEndingAtOrAfter = (intervals: readonly number[], n: number): number =>
-  2 * firstIndex(intervals.length / 2, (i) => (intervals[2 * i + 1] as number) >= n);
+function firstEndingAtOrAfter(intervals: readonly number[], n: number): number {
+  // Not `firstIndex`: this is asked ten times for each record that is synced, and a function made for each costs more than the search.
+  let low = 0;
+  for (let high = intervals.length; low < high; ) {
+    const middle = ((low + high) >> 2) << 1;
+    if ((intervals[middle + 1] as number) >= n) high = middle;
+    else low = middle + 2;
+  }
+  return low;
+}
 
 function covers(intervals: Intervals | undefined, from: number, to: number): boolean {
   if (intervals === undefined) return false;
@@ -255,6 +266,11 @@ function insert(intervals: Intervals, from: number, to: number): boolean {
 
 function cut(intervals: Intervals, from: number, to: number): void {
   const first = firstEndingAtOrAfter(intervals, from);
+  // The common case by far: an interval is worked off from its front.
+  if (from === intervals[first] && from <= to && to < (intervals[first + 1] as number)) {
+    intervals[first] = to + 1;
+    return;
+  }
   let end = first;
   const kept: number[] = [];
   while (end < intervals.length && (intervals[end] as number) <= to) {

@@ -9,7 +9,7 @@
  *
  * Always true: an entry `d` is of a dot that is not in its group.
  */
-import { concat, fromByteString, toByteString } from './bytes.ts';
+import { byteStringAt, copyOf, fromByteString, toByteString, Writer } from './bytes.ts';
 import type { Path } from './path.ts';
 import type { DotPaths } from './records.ts';
 import type { Key, OrderedStore } from './store.ts';
@@ -25,7 +25,6 @@ const GROUPED_PATH_MAX = 100;
 const CHANGED_MAX = 2 ** 15;
 
 const PATH: ValueCodec<Path> = { encode: fromByteString, decode: toByteString };
-const GROUP: ValueCodec<Uint8Array> = { encode: (bytes) => bytes, decode: (bytes) => bytes };
 const NO_DOTS = new Uint8Array(0);
 /** In memory, in the place of a dot that was deleted. */
 const GONE = 0xff;
@@ -55,7 +54,8 @@ function rest(group: Uint8Array): Uint8Array {
 }
 
 const endOf = (group: Uint8Array, at: number): number => at + 2 + (group[at + 1] ?? 0);
-const pathAt = (group: Uint8Array, at: number): Path => toByteString(group.subarray(at + 2, endOf(group, at)));
+const pathAt = (group: Uint8Array, at: number): Path =>
+  byteStringAt(group, at + 2, Math.min(endOf(group, at), group.length));
 
 export class DotIndex implements DotPaths {
   readonly #groups: StoredMap<Uint8Array>;
@@ -63,14 +63,18 @@ export class DotIndex implements DotPaths {
   /** undefined: nobody has looked yet. */
   #isAnyAlone: boolean | undefined;
   /** By the key of their first dot, those that the store has otherwise, or not at all. */
-  readonly #changed = new Map<Key, Uint8Array>();
-  /** The group that was put into last, and what came: dots come one after the other, and are joined to it at once. */
+  #changed = new Map<Key, Uint8Array>();
+  /** The group that was put into last, and what it is by now: dots come one after the other. */
   #last: Key = '';
-  #added = '';
+  readonly #growing = new Writer();
 
   /** `space`: what the keys begin with, by their letter. */
   constructor(store: OrderedStore, space: (letter: string) => string) {
-    this.#groups = new StoredMap(store, space('i'), GROUP);
+    this.#groups = new StoredMap(store, space('i'), {
+      // A store in memory would keep the slab that it lies in, with all that the group was before.
+      encode: (bytes) => (store.isCopying === true ? bytes : bytes.slice()),
+      decode: (bytes) => bytes,
+    });
     this.#alone = new StoredMap(store, space('d'), PATH);
   }
 
@@ -85,10 +89,8 @@ export class DotIndex implements DotPaths {
 
   #join(): void {
     const first = this.#last;
-    const added = fromByteString(this.#added);
     this.#last = '';
-    this.#added = '';
-    if (added.length > 0) this.#change(first, concat([this.#group(first), added]));
+    if (first !== '') this.#change(first, this.#growing.finish());
   }
 
   #change(first: Key, group: Uint8Array): void {
@@ -112,9 +114,11 @@ export class DotIndex implements DotPaths {
     const first = keyAt(key, 0);
     if (first !== this.#last) {
       this.#join();
+      this.#growing.bytes(this.#group(first));
       this.#last = first;
     }
-    this.#added += String.fromCharCode(placeOf(key), path.length) + path;
+    this.#growing.byte(placeOf(key));
+    this.#growing.byteStringBlob(path);
   }
 
   delete(key: Key): void {
@@ -126,9 +130,9 @@ export class DotIndex implements DotPaths {
       return;
     }
     // What the store has is not to be changed.
-    const own = this.#changed.get(first) ?? new Uint8Array(group);
+    const own = this.#changed.get(first) ?? copyOf(group);
     own[at] = GONE;
-    this.#change(first, own);
+    if (own !== group) this.#change(first, own);
   }
 
   /** Writes what has changed. */
@@ -139,7 +143,8 @@ export class DotIndex implements DotPaths {
       if (group.length > 0) this.#groups.put(first, group);
       else this.#groups.delete(first);
     }
-    this.#changed.clear();
+    // Not `clear`: an emptied Map leads to its next contents, and keeps all that it ever had until the next full collection.
+    if (this.#changed.size > 0) this.#changed = new Map();
   }
 
   range(start: Key, end: Key): Iterable<readonly [Key, Path]> {
@@ -161,8 +166,9 @@ function* dotsOf(
   for (const [first, group] of groups)
     for (let place = 0; place < GROUP_DOTS; place++) {
       const at = find(group, place);
+      if (at >= group.length) continue;
       const key = keyAt(first, place);
-      if (at < group.length && key >= start && key < end) yield [key, pathAt(group, at)];
+      if (key >= start && key < end) yield [key, pathAt(group, at)];
     }
 }
 

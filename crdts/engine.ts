@@ -68,11 +68,6 @@ const SHARED_RESIDUE_RECORDS_MIN = 4;
 
 const writer = new Writer();
 
-function encodeRow(row: Row): Uint8Array {
-  writeRow(writer.reset(), row);
-  return writer.finish();
-}
-
 /** null: what is there is no row. */
 export function decodeRow(bytes: Uint8Array): Row | null {
   try {
@@ -141,7 +136,10 @@ export class Engine extends Records {
   constructor(store: OrderedStore, observer: EngineObserver = {}, shard = 0) {
     const space = (letter: string): string => letter + String.fromCharCode(shard >> 8, shard & 0xff);
     const rows = new StoredMap<Row>(store, space('r'), {
-      encode: encodeRow,
+      encode: (row) => {
+        writeRow(writer.reset(), row);
+        return store.isCopying === true ? writer.view() : writer.finish();
+      },
       decode: (bytes, path) => decodeRow(bytes) ?? refuseDamaged(path, observer),
     });
     const dots = new DotIndex(store, space);

@@ -80,13 +80,14 @@ export function join(
   myCoverage: DotSet,
   theirCoverage: DotSet,
 ): readonly Entry[] {
+  const isNews = (dot: Entry): boolean =>
+    dot.kind !== 'omitted' && !(dot.kind === 'ghost' ? myClock : myCoverage).has(dot.actor, dot.n);
+  // All that a new replica is sent.
+  if (mine.length === 0 && theirs.length === 1 && isNews(theirs[0] as Entry)) return theirs;
   const isMine = finderIn(mine);
   const isTheirs = finderIn(theirs);
   const kept = mine.filter((dot) => dot.kind === 'ghost' || isTheirs(dot) || !theirCoverage.has(dot.actor, dot.n));
-  const added = theirs.filter(
-    (dot) =>
-      dot.kind !== 'omitted' && !(dot.kind === 'ghost' ? myClock : myCoverage).has(dot.actor, dot.n) && !isMine(dot),
-  );
+  const added = theirs.filter((dot) => isNews(dot) && !isMine(dot));
   return kept.length === mine.length && added.length === 0 ? mine : [...kept, ...added];
 }
 
@@ -115,6 +116,13 @@ export const ofKind = (entries: readonly Entry[], kind: EntryKind): Entry[] =>
 /** The live dots that count at `nowMs`: all of them, or none when the record has expired. */
 export const liveEntries = (entries: readonly Entry[], nowMs: number): Entry[] =>
   isExpired(entries, nowMs) ? [] : ofKind(entries, 'live');
+
+/** `entries`, changed, or a new array. Most records have one dot, and the first `push` makes room for seventeen. */
+export function pushed<Each>(entries: Each[], entry: Each): Each[] {
+  if (entries.length === 0) return [entry];
+  entries.push(entry);
+  return entries;
+}
 
 const KINDS: readonly EntryKind[] = ['live', 'ghost', 'omitted'];
 const HAS_EXPIRY = 4;
@@ -153,7 +161,7 @@ export function readRow(reader: Reader): Row {
   const tag = reader.byte();
   refuseUnless(tag <= 2, RECORD);
   const residue = tag === 0 ? null : tag === 1 ? reader.varint() : Clock.read(reader);
-  const entries: Entry[] = [];
+  let entries: Entry[] = [];
   while (!reader.done) {
     const flags = reader.byte();
     const kind = kindOf(flags);
@@ -161,7 +169,7 @@ export function readRow(reader: Reader): Row {
     const n = reader.varint();
     const time = reader.varint();
     const expires = flags & HAS_EXPIRY ? reader.varint() : 0;
-    entries.push({ actor, n, time, kind, expires, body: reader.blob() });
+    entries = pushed(entries, { actor, n, time, kind, expires, body: reader.blob() });
   }
   return { entries, residue };
 }
@@ -216,7 +224,7 @@ export function readRecords(reader: Reader, pathBytesMax: number): SentRecord[] 
     refuseUnless(path.length <= pathBytesMax, RECORD);
     const head = reader.varint();
     const residue = head % 2 === 1 ? Clock.read(reader) : null;
-    const entries: Entry[] = [];
+    let entries: Entry[] = [];
     for (let left = Math.floor(head / 2); left > 0; left--) {
       const first = reader.varint();
       const flags = first % 8;
@@ -235,7 +243,7 @@ export function readRecords(reader: Reader, pathBytesMax: number): SentRecord[] 
         body = reader.blobCopy();
       }
       refuseUnless(n > 0 && n < NUMBERS_END && time >= 0 && time < NUMBERS_END, RECORD);
-      entries.push({ actor, n, time, kind, expires, body });
+      entries = pushed(entries, { actor, n, time, kind, expires, body });
     }
     records.push({ path, entries, residue });
   }

@@ -23,7 +23,7 @@ import { type Actor, type Dot, NUMBERS_END } from './dot.ts';
 import { HearsayError } from './error.ts';
 import { Lists } from './list-counts.ts';
 import type { Path } from './path.ts';
-import { EMPTY_ROW, type Entry, type EntryKind, join, type Row, type SentRecord } from './record.ts';
+import { EMPTY_ROW, type Entry, type EntryKind, join, pushed, type Row, type SentRecord } from './record.ts';
 import type { Key, OrderedStore } from './store.ts';
 import type { Timestamp } from './timestamp.ts';
 
@@ -138,7 +138,7 @@ export class Records {
         if (run === null) break;
         let last = run.to;
         for (const [key, path] of this.dots.range(keyOfDot(actor, run.from), keyOfDot(actor, run.to + 1))) {
-          const { n } = dotOfKey(key);
+          const n = numberOfKey(key, 8);
           if (!remaining.has(actor, n)) continue;
           if (found.length === limit) {
             last = n - 1;
@@ -177,11 +177,9 @@ export class Records {
     const decision = readStored(edit.path, () => edit.decide(before.entries, dot));
     if (decision === null) return null;
     const { keep, kind, body, expires } = decision;
-    this.write(edit.path, before, {
-      // A literal with all fields in their order: V8 builds `{ ...dot, … }` through slow transitions, microseconds each.
-      entries: [...keep, { actor, n: dot.n, time, kind, expires, body }],
-      residue: before.residue,
-    });
+    // A literal with all fields in their order: V8 builds `{ ...dot, … }` through slow transitions, microseconds each.
+    const entry = { actor, n: dot.n, time, kind, expires, body };
+    this.write(edit.path, before, { entries: pushed([...keep], entry), residue: before.residue });
     this.learn(actor, dot.n, dot.n);
     return dot;
   }
@@ -270,17 +268,17 @@ export class Records {
 const needsActor = (code: string): HearsayError => new HearsayError(code, 'a new actor is needed');
 
 export const keyOfDot = (actor: Actor, n: number): string => actor + keyOfNumber(n);
-export const dotOfKey = (key: string): Dot => ({ actor: key.slice(0, 8) as Actor, n: numberOfKey(key.slice(8)) });
+export const dotOfKey = (key: string): Dot => ({ actor: key.slice(0, 8) as Actor, n: numberOfKey(key, 8) });
 
 /** A number as a key part: how many bytes, then the bytes, greatest first. Sorts like the number, ends itself. */
 export function keyOfNumber(n: number): string {
   let text = '';
-  for (let rest = n; rest >= 1; rest = Math.floor(rest / 256)) text = String.fromCharCode(rest % 256) + text;
+  for (let rest = n; rest >= 1; rest = Math.floor(rest / 256)) text = String.fromCharCode(rest & 0xff) + text;
   return String.fromCharCode(text.length) + text;
 }
 
-export function numberOfKey(key: string): number {
+export function numberOfKey(key: string, at = 0): number {
   let n = 0;
-  for (let i = 1; i <= key.charCodeAt(0); i++) n = n * 256 + key.charCodeAt(i);
+  for (let i = 1; i <= key.charCodeAt(at); i++) n = n * 256 + key.charCodeAt(at + i);
   return n;
 }

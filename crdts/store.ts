@@ -27,6 +27,8 @@ export function checkKey(key: Key): void {
 
 /** `V`: what is stored. Bytes, for what may be a disk; in memory alone it may be anything. */
 export interface OrderedStore<V = Uint8Array> {
+  /** True: `put` copies the value and does not take it over, so the caller may use its memory again. */
+  readonly isCopying?: boolean;
   /** The value under `key`, or undefined (also for a key that no store can hold). The bytes are the caller's to read for as long as it likes, never to change. */
   get(key: Key): V | undefined;
   /** Sets `key`; the store takes over `value`, which must not be changed afterwards. A store of bytes throws `KeyTooLong`, `KeyEmpty`. */

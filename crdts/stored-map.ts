@@ -26,7 +26,7 @@ export class StoredMap<V> implements OrderedStore<V> {
   /** The key that was asked for last, and its whole: a write reads its record first, and to join and hash it costs most of a lookup. */
   #last: Key = '';
   #lastWhole: Key;
-  readonly #ahead = new Map<Key, Ahead<V>>();
+  #ahead = new Map<Key, Ahead<V>>();
 
   constructor(store: OrderedStore, prefix: string, codec: ValueCodec<V>) {
     this.#store = store;
@@ -79,7 +79,7 @@ export class StoredMap<V> implements OrderedStore<V> {
   }
 
   forgetAhead(): void {
-    this.#ahead.clear();
+    this.#ahead = new Map();
   }
 
   put(key: Key, value: V): void {

@@ -1,4 +1,10 @@
 import { hash } from 'node:crypto';
 
-/** For `ReplicaOptions.hash`. By way of a string: a buffer made there costs more than the hash, one from here comes from a pool. */
-export const sha256 = (bytes: Uint8Array): Uint8Array => Buffer.from(hash('sha256', bytes, 'binary'), 'latin1');
+const digest = new Uint8Array(32);
+
+/** For `ReplicaOptions.hash`; good until the next call. By way of a string, and into the same bytes: a new buffer costs twice what the hash does. */
+export function sha256(bytes: Uint8Array): Uint8Array {
+  const text = hash('sha256', bytes, 'binary');
+  for (let i = 0; i < digest.length; i++) digest[i] = text.charCodeAt(i);
+  return digest;
+}

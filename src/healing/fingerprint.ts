@@ -7,7 +7,7 @@
  * one is a function of its live dots alone, looked at again at each change.
  */
 import { fromByteString, Writer } from '../../crdts/bytes.ts';
-import { type Entry, expiryOf, type Row } from '../../crdts/record.ts';
+import { EMPTY_ROW, type Entry, expiryOf, type Row } from '../../crdts/record.ts';
 
 export const FINGERPRINT_BYTES = 16;
 
@@ -19,12 +19,12 @@ export const bucketOf = (path: string, hash: (bytes: Uint8Array) => Uint8Array):
 
 const writer = new Writer();
 
-const counted = (entries: readonly Entry[]): readonly Entry[] =>
-  expiryOf(entries) === 0 ? entries.filter((entry) => entry.kind === 'live') : [];
+/** Those of them that are live count. */
+const counted = ({ entries }: Row): readonly Entry[] => (expiryOf(entries) === 0 ? entries : EMPTY_ROW.entries);
 
-/** Four unsigned 32-bit lanes, each summed on its own: as good as one 128-bit sum, and fast. */
+/** Four 32-bit lanes, each summed on its own: as good as one 128-bit sum, and fast. */
 export class Fingerprint {
-  readonly #lanes = new Uint32Array(4);
+  readonly #lanes = new Int32Array(4);
   readonly #hash: (bytes: Uint8Array) => Uint8Array;
 
   constructor(hash: (bytes: Uint8Array) => Uint8Array, saved?: Uint8Array) {
@@ -37,8 +37,8 @@ export class Fingerprint {
 
   /** The record at `path` was `before` and is `after`. */
   change(path: string, before: Row, after: Row): void {
-    const gone = counted(before.entries);
-    const come = counted(after.entries);
+    const gone = counted(before);
+    const come = counted(after);
     for (const entry of gone) if (!come.includes(entry)) this.#sum(path, entry, -1);
     for (const entry of come) if (!gone.includes(entry)) this.#sum(path, entry, 1);
   }
@@ -56,14 +56,15 @@ export class Fingerprint {
   }
 
   clear(): void {
-    this.#lanes.fill(0);
+    for (let i = 0; i < 4; i++) this.#lanes[i] = 0;
   }
 
   addRow(path: string, row: Row): void {
-    for (const entry of counted(row.entries)) this.#sum(path, entry, 1);
+    for (const entry of counted(row)) this.#sum(path, entry, 1);
   }
 
-  #sum(path: string, { actor, n, time, body }: Entry, sign: 1 | -1): void {
+  #sum(path: string, { actor, n, time, kind, body }: Entry, sign: 1 | -1): void {
+    if (kind !== 'live') return;
     writer.reset().byteString(actor);
     writer.varint(n);
     writer.varint(time);
@@ -76,20 +77,17 @@ export class Fingerprint {
         ((digest[4 * i + 1] as number) << 16) |
         ((digest[4 * i + 2] as number) << 8) |
         (digest[4 * i + 3] as number);
-      this.#lanes[i] = (this.#lanes[i] as number) + sign * word;
+      this.#lanes[i] = (this.#lanes[i] as number) + Math.imul(sign, word);
     }
   }
 
   bytes(): Uint8Array {
     const bytes = new Uint8Array(FINGERPRINT_BYTES);
-    const view = new DataView(bytes.buffer);
-    this.#lanes.forEach((lane, i) => view.setUint32(4 * i, lane));
+    for (let i = 0; i < FINGERPRINT_BYTES; i++) bytes[i] = (this.#lanes[i >> 2] as number) >>> (24 - 8 * (i & 3));
     return bytes;
   }
 
   equals(other: Uint8Array): boolean {
-    for (let i = 0; i < FINGERPRINT_BYTES; i++)
-      if ((((this.#lanes[i >> 2] as number) >>> (24 - 8 * (i & 3))) & 0xff) !== other[i]) return false;
-    return true;
+    return this.bytes().every((byte, i) => byte === other[i]);
   }
 }

@@ -164,13 +164,13 @@ export class Node {
    */
   write(edits: readonly Edit[], write = new Write(this.quorum.replicate), follower?: BatchSpan): Write {
     this.#admitWrite();
-    const beginMs = performance.now();
-    const dots = this.#apply(edits, follower?.span.context);
+    const begin = now();
+    const dots = this.#apply(edits, begin, follower?.span.context);
     this.meter.writes++;
     if (follower !== undefined) this.#commits.open.follow(follower);
     this.#commits.schedule();
     write.settle(this.#commits.open, dots);
-    this.#commits.wrote(beginMs);
+    this.#commits.wrote(begin.monoMs);
     return write;
   }
 
@@ -234,10 +234,10 @@ export class Node {
     );
   }
 
-  #apply(edits: readonly Edit[], trace: Uint8Array | undefined): Dot[] {
+  #apply(edits: readonly Edit[], at: Now, trace: Uint8Array | undefined): Dot[] {
     this.#commits.begin();
     try {
-      return this.#replica.write(edits, now(), trace);
+      return this.#replica.write(edits, at, trace);
     } catch (error) {
       const isStorages = isOfStorage(error);
       // Of a single edit, nothing is written before it is decided.

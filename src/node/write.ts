@@ -111,7 +111,7 @@ export class Write implements PromiseLike<Receipt> {
       this.#isAwaited = true;
       this.#commit.count('awaited');
     }
-    const receive = (replication?: Replication): Kept | PromiseLike<Kept> => {
+    const receive = (replication: Replication | void): Kept | PromiseLike<Kept> => {
       const acknowledged = replication?.acknowledged ?? NOBODY;
       const receipt =
         this.#dots instanceof Clock
@@ -123,7 +123,7 @@ export class Write implements PromiseLike<Receipt> {
     const { heir } = this;
     const fail = heir === undefined ? onFailed : (error: HearsayError) => heir(error).then(onDurable, onFailed);
     const replication = this.#replication;
-    if (replication === undefined) return promise.then(() => receive(), fail);
+    if (replication === undefined) return promise.then(receive, fail);
     return promise.then(() => replication).then(receive, fail) as Promise<Kept | Lost>;
   }
 
@@ -192,7 +192,7 @@ let lastActorText = '';
 function dotText({ actor, n }: Dot): string {
   if (actor !== lastActor) {
     lastActor = actor;
-    lastActorText = formatActor(actor);
+    lastActorText = `${formatActor(actor)}:`;
   }
-  return `${lastActorText}:${n}`;
+  return lastActorText + n;
 }

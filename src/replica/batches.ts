@@ -18,7 +18,7 @@ export class Batches {
   /** The number of the last batch that is durable. */
   durable = 0;
   #open = 1;
-  readonly #changed = new Set<Path>();
+  #changed: Path[] = [];
   #changedBefore: Path[] | null = [];
 
   /** The batch that all of the store's contents, as they are now, will be durable with. */
@@ -32,37 +32,39 @@ export class Batches {
   }
 
   changed(path: Path, before: Row, after: Row): void {
-    if (this.#changed.size < CHANGED_PATHS_MAX && isLiveChanged(before, after)) this.#changed.add(path);
+    if (this.#changed.length < CHANGED_PATHS_MAX && isLiveChanged(before, after)) this.#changed.push(path);
   }
 
   /** Closes the open batch, and returns its number. */
   seal(): number {
-    this.#changedBefore = this.#changed.size < CHANGED_PATHS_MAX ? [...this.#changed] : null;
-    this.#changed.clear();
+    this.#changedBefore = this.#changed.length < CHANGED_PATHS_MAX ? this.#changed : null;
+    this.#changed = [];
     this.isDirty = false;
     return this.#open++;
   }
 
-  /** Paths that were changed in the batch that was closed last, each once; null: too many. */
+  /** Paths that were changed in the batch that was closed last, as often as they were; null: too many. */
   get changedPaths(): Path[] | null {
     return this.#changedBefore;
   }
 }
 
 /** False when only ghosts came or went, which no reader sees. */
-function isLiveChanged({ entries: before }: Row, { entries: after }: Row): boolean {
-  return (
-    before.some((entry) => entry.kind === 'live' && !after.includes(entry)) ||
-    after.some((entry) => entry.kind === 'live' && !before.includes(entry))
-  );
+const isLiveChanged = (before: Row, after: Row): boolean => hasMoreLive(after, before) || hasMoreLive(before, after);
+
+function hasMoreLive(one: Row, other: Row): boolean {
+  for (const entry of one.entries) if (entry.kind === 'live' && !other.entries.includes(entry)) return true;
+  return false;
 }
 
 /** Passes everything on, and notes when something was written. */
 export class WatchedStore implements OrderedStore {
+  readonly isCopying: boolean;
   readonly #store: OrderedStore;
   readonly #batches: Batches;
 
   constructor(store: OrderedStore, batches: Batches) {
+    this.isCopying = store.isCopying === true;
     this.#store = store;
     this.#batches = batches;
   }

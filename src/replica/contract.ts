@@ -48,7 +48,7 @@ import type { MemberParts } from './member-parts.ts';
 export interface ReplicaOptions extends IdentityOptions {
   /** `refuseDamaged`: throws where what is missing may be there, and cannot be read (src/edges/storage/contract.ts). */
   readonly store: OrderedStore & { readonly refuseDamaged?: () => void };
-  /** A collision-resistant hash of at least 16 bytes, such as the first half of SHA-256; for the fingerprint. */
+  /** A collision-resistant hash of at least 16 bytes, such as the first half of SHA-256; for the fingerprint. What it gives is read before the next call. */
   readonly hash: (bytes: Uint8Array) => Uint8Array;
   /** null: it is never a member, and loads nothing that only members need. */
   readonly memberParts: MemberParts | null;
@@ -166,7 +166,7 @@ export interface ReplicaCore {
   /** The monotonic time at which `tick` has something to do. */
   nextTickMs(): number;
   takeEffects(): Effect[];
-  /** Paths changed in the batch that the last `seal` closed, each once. Asked right after `seal`; for change feeds. null: too many. */
+  /** Paths changed in the batch that the last `seal` closed, some more than once. Asked right after `seal`; for change feeds. null: too many. */
   takeChanged(): Path[] | null;
   status(now: Now): ReplicaStatus;
   measures(): ReplicaMeasures;

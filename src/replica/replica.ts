@@ -290,8 +290,9 @@ export class Replica implements ReplicaCore {
 
   write(edits: readonly Edit[], now: Now, trace?: Uint8Array): Dot[] {
     this.#enter(now);
-    this.#reach.check(edits.map(({ path }) => path));
-    const dots = this.#writing.applyWhole(edits, () => this.removals.settle(edits.map(({ path }) => path)));
+    const paths = edits.map(({ path }) => path);
+    this.#reach.check(paths);
+    const dots = this.#writing.applyWhole(edits, () => this.removals.settle(paths));
     if (trace !== undefined && dots.length > 0) this.#tellTrace(dots, trace);
     return dots;
   }
@@ -391,10 +392,11 @@ export class Replica implements ReplicaCore {
   #onChanged(path: Path, before: Row, after: Row): void {
     if (before.entries === after.entries) return;
     this.#contents.changed(path, before, after);
+    const isSystem = path[0] === SYSTEM;
     // A leaf is told to be rid of what it is still to let go, too.
-    if (this.#holding.isEvicting || !(path.startsWith(SYSTEM) || this.#reach.holds(path))) return;
+    if (this.#holding.isEvicting || !(isSystem || this.#reach.holds(path))) return;
     this.#journal.note(path, before, after, this.#now.wallMs);
-    if (path.startsWith(SYSTEM)) {
+    if (isSystem) {
       if (this.#source !== null) this.#ownEvents.received(path, before, after);
       this.identity.changed(path);
       this.#cluster.tableChanged();
@@ -667,10 +669,10 @@ export class Replica implements ReplicaCore {
 
   #taken(link: Link, records: readonly SentRecord[]): void {
     let latest = 0;
+    const others = [...this.#peers.values()].filter((peer) => peer.link !== link);
     for (const { path, entries } of records) {
       for (const { time } of entries) latest = Math.max(latest, time);
-      for (const { link: other, sender } of this.#peers.values())
-        if (other !== link && this.#isRelayed(link, entries, sender)) sender.written(path);
+      for (const { sender } of others) if (this.#isRelayed(link, entries, sender)) sender.written(path);
       if (path.startsWith(SYSTEM)) this.#noticeActors(link);
     }
     for (const context of this.#peers.get(link.id)?.traces.arrived(records) ?? [])

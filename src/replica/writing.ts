@@ -9,6 +9,7 @@
 import type { Actor, Dot } from '../../crdts/dot.ts';
 import type { Edit } from '../../crdts/engine.ts';
 import type { Path } from '../../crdts/path.ts';
+import { pushed } from '../../crdts/record.ts';
 import { HybridTime } from '../../crdts/timestamp.ts';
 import type { Seat } from '../cluster/identity.ts';
 import type { Core, Now } from '../sync/core.ts';
@@ -39,20 +40,18 @@ export class Writing {
   }
 
   /** Carries out all of them or none. `before`: what has to be done first, and fails with them. */
-  applyWhole(edits: readonly Edit[], before: () => void = () => {}): Dot[] {
-    const write = (): Dot[] => {
-      before();
-      return this.#applyAll(edits);
-    };
-    return edits.length > 1 ? this.#parts.core.engine.whole(edits, write) : write();
+  applyWhole(edits: readonly Edit[], before?: () => void): Dot[] {
+    if (edits.length <= 1) return this.#applyAll(edits, before);
+    return this.#parts.core.engine.whole(edits, () => this.#applyAll(edits, before));
   }
 
-  #applyAll(edits: readonly Edit[]): Dot[] {
-    const dots: Dot[] = [];
+  #applyAll(edits: readonly Edit[], before?: () => void): Dot[] {
+    before?.();
+    let dots: Dot[] = [];
     for (const edit of edits) {
       this.ensureActor();
       const dot = this.apply(edit);
-      if (dot !== null) dots.push(dot);
+      if (dot !== null) dots = pushed(dots, dot);
     }
     return dots;
   }

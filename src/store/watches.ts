@@ -63,8 +63,9 @@ export class Watches {
   /** These paths have changed; null: too many to note. */
   sealed(changed: readonly Path[] | null): void {
     if (this.#watches.size === 0) return;
+    const paths = changed && [...new Set(changed)];
     this.#rows.during(() => {
-      for (const watch of [...this.#watches]) watch.sealed(changed);
+      for (const watch of [...this.#watches]) watch.sealed(paths);
     });
   }
 

@@ -16,7 +16,7 @@ import { documentsAt } from '../../crdts/chunk-path.ts';
 import { Clock, dotCountOf } from '../../crdts/clock.ts';
 import { isDamage } from '../../crdts/engine.ts';
 import { endOfPrefix, type Path } from '../../crdts/path.ts';
-import { type Entry, NO_BYTES, type Row, type SentRecord, writeRecords } from '../../crdts/record.ts';
+import { type Entry, NO_BYTES, pushed, type Row, type SentRecord, writeRecords } from '../../crdts/record.ts';
 import { FRAME_BYTES_MAX, type Message, MESSAGE_BYTES_MAX, WINDOW_BYTES_MAX } from '../protocol/messages.ts';
 import type { Core } from './core.ts';
 import { BACKLOG_BYTES_MAX, type Link } from './link.ts';
@@ -41,7 +41,7 @@ interface InFlight {
   hasArrived: boolean;
   readonly isPush: boolean;
   /** What its acknowledgement says of the peer's clock: it has these dots, and, if this completes a round, the round's target. */
-  readonly dots: readonly Entry[];
+  readonly dots: Clock;
   target: Clock | null;
 }
 
@@ -91,9 +91,9 @@ export class Outbox {
   /** The record as it is now; payloads only of dots that the peer has not acknowledged, ghosts only if it has never had them. */
   recordOf(path: Path, row: Row): SentRecord {
     const { peer } = this.#link;
-    const entries: Entry[] = [];
+    let entries: Entry[] = [];
     for (const entry of row.entries) {
-      if (!peer.has(entry.actor, entry.n)) entries.push(entry);
+      if (!peer.has(entry.actor, entry.n)) entries = pushed(entries, entry);
       else if (entry.kind === 'live') entries.push(omitted(entry));
     }
     return { path, entries, residue: this.#core.engine.residueOf(row, path) };
@@ -140,8 +140,10 @@ export class Outbox {
     const { shard } = this.#core.engine;
     writeRecords(writer.reset(), records);
     const told = this.#link.takeUntold(nowMs);
-    const dots = records.flatMap(({ entries }) => entries.filter((entry) => entry.kind !== 'omitted'));
-    for (const { actor, n } of dots) this.dots.add(actor, n);
+    const dots = new Clock();
+    for (const { entries } of records)
+      for (const { kind, actor, n } of entries) if (kind !== 'omitted') dots.add(actor, n);
+    this.dots.addAll(dots);
     this.#say({ type: 'records', shard, told, records: writer.view() }, dots, isPush, null);
     for (const { path } of records) this.#onSent(path);
   }
@@ -154,10 +156,10 @@ export class Outbox {
 
   /** `target`: what the peer's clock contains once it has acknowledged this. */
   send(message: Message, target: Clock | null = null): void {
-    this.#say(message, [], false, target);
+    this.#say(message, new Clock(), false, target);
   }
 
-  #say(message: Message, dots: readonly Entry[], isPush: boolean, target: Clock | null): void {
+  #say(message: Message, dots: Clock, isPush: boolean, target: Clock | null): void {
     const said = this.#link.say(message, this.#core.batch());
     // Of a message in parts, the parts have a window of their own.
     const bytes = Math.min(said.bytes, FRAME_BYTES_MAX);
@@ -191,7 +193,7 @@ export class Outbox {
       count++;
       this.#land(message);
       this.#heldBytes -= message.bytes;
-      for (const { actor, n } of message.dots) this.dots.remove(actor, n);
+      this.dots.removeAll(message.dots);
     }
     const arrived = this.#flight.splice(0, count);
     if (isRefused && arrived.at(-1)?.number === upTo) arrived.pop();

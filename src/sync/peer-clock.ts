@@ -76,7 +76,8 @@ export class PeerClock implements DotSet {
 
   /** My clock has just come to contain these dots. */
   learned(actor: Actor, from: number, to: number): void {
-    for (const gap of gapsIn(this.ahead, actor, from, to)) this.behind.add(actor, gap.from, gap.to);
+    if (from < to) for (const gap of gapsIn(this.ahead, actor, from, to)) this.behind.add(actor, gap.from, gap.to);
+    else if (!this.ahead.has(actor, from)) this.behind.add(actor, from);
     this.ahead.remove(actor, from, to);
   }
 

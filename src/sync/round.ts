@@ -31,7 +31,7 @@ import type { Relays } from './relays.ts';
 import { RECORDS_BYTES_MAX, sizeOf } from './sizes.ts';
 
 /** Dots read from the index at a time, at most. */
-const WALK_DOTS = 64;
+const WALK_DOTS = 512;
 /** Events and records looked at before others have their turn, about: some 10 ms. A leaf may want one of a million. */
 const LOOKS_A_TURN = 8_192;
 /** Records read in the order of paths before the others are looked up by their events. With 100,000 a leaf took three times as long. */

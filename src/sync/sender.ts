@@ -192,7 +192,7 @@ export class Sender {
   acknowledged(upTo: number, isRefused: boolean, now: Now): void {
     const { peer } = this.#link;
     for (const { dots, target } of this.#outbox.acknowledged(upTo, isRefused)) {
-      for (const { actor, n } of dots) peer.gained(actor, n, n);
+      dots.forEach((actor, from, to) => peer.gained(actor, from, to));
       if (target !== null) this.#completed(target, now);
     }
     if (isRefused) this.#abandon(now);

@@ -79,8 +79,8 @@ export const MUTANTS: readonly Mutant[] = [
       ),
       patch(
         'src/sync/outbox.ts',
-        'if (!peer.has(entry.actor, entry.n)) entries.push(entry);',
-        'if (!peer.has(entry.actor, entry.n) && !this.willHave(entry)) entries.push(entry);',
+        'if (!peer.has(entry.actor, entry.n)) entries = pushed(entries, entry);',
+        'if (!peer.has(entry.actor, entry.n) && !this.willHave(entry)) entries = pushed(entries, entry);',
       ),
     ],
   },
@@ -697,7 +697,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     rule: 'removal-seen',
     without: 'who writes to a record removes first what is there',
-    patches: [patch('src/replica/replica.ts', 'this.removals.settle(edits.map(({ path }) => path))', '{}')],
+    patches: [patch('src/replica/replica.ts', 'this.removals.settle(paths)', '{}')],
     profile: 'removals',
   },
   {
