@@ -68,10 +68,10 @@ export class TornDisk {
       this.#synced ??= [Buffer.alloc(0), Buffer.alloc(0)];
       await this.#later();
     },
-    write: (turn, bytes, at) => {
+    write: (turn, parts, at) => {
       this.#call();
       const files = this.#files as [Buffer, Buffer];
-      files[turn] = written(files[turn], bytes, at);
+      files[turn] = written(files[turn], Buffer.concat(parts), at);
       return this.#random.int(2) === 0 ? undefined : this.#later();
     },
     sync: async (turn) => {
@@ -148,7 +148,7 @@ function changed(state: State, changes: readonly Entry[], note: LogNote | null |
   const entries = new Map(state.entries);
   for (const [key, value] of changes) {
     if (value === TOMBSTONE) entries.delete(key);
-    else entries.set(key, value);
+    else entries.set(key, Buffer.from(value));
   }
   return { entries, note: note === undefined ? state.note : note };
 }

@@ -4,8 +4,8 @@
  *
  *     closed: 1835077 3551232 1797667123456789012      the file's number, its bytes, and when it was changed last
  */
-import type { BigIntStats } from 'node:fs';
-import { readFile, rm, stat, writeFile } from 'node:fs/promises';
+import { type BigIntStats, readFileSync, statSync } from 'node:fs';
+import { rm, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 
@@ -15,7 +15,7 @@ const TRIES_MAX = 20;
 
 /** Without a note the next start looks through the file first: what fails here costs no more than that. */
 export async function noteLeft(dir: string, dataPath: string): Promise<void> {
-  if (await isAsLeft(dir, dataPath)) return;
+  if (isAsLeft(dir, dataPath)) return;
   const note = join(dir, NOTE_FILE);
   try {
     const left = await stat(dataPath, { bigint: true });
@@ -32,10 +32,10 @@ export async function noteLeft(dir: string, dataPath: string): Promise<void> {
 export const forgetLeft = (dir: string): Promise<void> => rm(join(dir, NOTE_FILE), { force: true }).catch(() => {});
 
 /** False also of a file with more bytes than `bytesMax`. */
-export async function isAsLeft(dir: string, dataPath: string, bytesMax = Infinity): Promise<boolean> {
+export function isAsLeft(dir: string, dataPath: string, bytesMax = Infinity): boolean {
   try {
-    const found = await stat(dataPath, { bigint: true });
-    return found.size <= bytesMax && (await readFile(join(dir, NOTE_FILE), 'latin1')) === textOf(found);
+    const found = statSync(dataPath, { bigint: true });
+    return found.size <= bytesMax && readFileSync(join(dir, NOTE_FILE), 'utf8') === textOf(found);
   } catch {
     return false;
   }

@@ -46,6 +46,7 @@ export class SnapshotWithLog implements Snapshot {
   constructor(tree: TreeSnapshot, layers: readonly Pending[]) {
     this.#tree = tree;
     this.#layers = layers;
+    for (const layer of layers) layer.keep();
   }
 
   get(key: Key): Uint8Array | undefined {

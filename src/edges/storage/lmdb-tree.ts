@@ -11,6 +11,7 @@
 import { storageClosed, storageReadOnly } from './refusals.ts';
 import { statSync } from 'node:fs';
 import type { Database, RootDatabase, Transaction } from 'lmdb';
+import { copyOf } from '../../../crdts/bytes.ts';
 import { HearsayError } from '../../../crdts/error.ts';
 import { KEY_BYTES_MAX, type Key, type RangeOptions } from '../../../crdts/store.ts';
 import { DamagedStorage } from './damaged.ts';
@@ -18,6 +19,7 @@ import { decodeNote, encodeNote, type LogNote } from './log-frames.ts';
 import { KeptFile } from './kept-file.ts';
 import { FORMAT_KEY, LOG_KEY } from './lmdb-file.ts';
 import { type Entry, TOMBSTONE } from './overlay.ts';
+import { type NodeBuffer, writeKey } from './packed-entries.ts';
 import type { Keys, LookingAhead } from './looking-ahead.ts';
 import { inSlices, isSound, soundness } from './soundness.ts';
 import {
@@ -66,18 +68,12 @@ const WRITES_A_READER_CHECK = 256;
 export const keyEncoder = {
   writeKey(key: Key, target: NodeBuffer, start: number): number {
     if (start + key.length > target.length) throw new RangeError('The key does not fit into the buffer');
-    return start + target.latin1Write(key, start, key.length);
+    return writeKey(key, target, start);
   },
   readKey(source: NodeBuffer, start: number, end: number): Key {
     return source.latin1Slice(start, end);
   },
 };
-
-/** Two methods that every Buffer has had since Node 0.x, and the types do not know. */
-interface NodeBuffer extends Uint8Array {
-  latin1Write(text: string, offset: number, length: number): number;
-  latin1Slice(start: number, end: number): string;
-}
 
 export class LmdbTree implements Tree {
   readonly #root: Root;
@@ -114,8 +110,14 @@ export class LmdbTree implements Tree {
     if (!isStorable(key)) return undefined;
     if (this.#ahead?.leaf(key) === null) this.#giveUp(pageDamaged(this.#settings.dir));
     if (this.#damaged !== undefined) return this.#damaged.get(key);
-    // A copy, the caller's to keep: 1.6 µs for 100 bytes. `getBinaryFast`, 1.0 µs, lends a buffer that the next read overwrites.
-    return attempt(this.#failed, () => this.#records.getBinary(key));
+    try {
+      // `getBinary` gives each value memory of its own, which takes as long as to find it.
+      const lent = this.#records.getBinaryFast(key);
+      // Its `length` is that of the value, and no other method knows that.
+      return lent === undefined ? undefined : copyOf(new Uint8Array(lent.buffer, lent.byteOffset, lent.length));
+    } catch (error) {
+      throw this.#failed(error);
+    }
   }
 
   range(start: Key, end: Key, options: RangeOptions = {}): Iterable<Entry> {

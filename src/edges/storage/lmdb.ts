@@ -32,8 +32,8 @@
  * forgets an environment whose lock file it could not open for writing.
  */
 import { messageOf } from './refusals.ts';
-import type { Stats } from 'node:fs';
-import { access, constants, mkdir, open, readFile, rm, stat, statfs } from 'node:fs/promises';
+import { accessSync, closeSync, existsSync, openSync, readSync, type Stats, statfsSync, statSync } from 'node:fs';
+import { access, constants, mkdir, open, readFile, rm, stat } from 'node:fs/promises';
 import { uptime } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
 import type { RootDatabaseOptionsWithPath } from 'lmdb';
@@ -170,7 +170,7 @@ async function openLogged(
     await tree.close();
     throw error;
   }
-  const isDue = !lock.isAfterDeath && ((await statOf(join(dir, DATA_FILE)))?.size ?? 0) > platform.checkedFirstBytes;
+  const isDue = !lock.isAfterDeath && (statOf(join(dir, DATA_FILE))?.size ?? 0) > platform.checkedFirstBytes;
   // What keeps it from that, such as that it is closed, is told to who reads.
   if (isDue) void tree.lookThroughInUse().catch(() => {});
   return new LoggedStorage(tree, files, {
@@ -238,8 +238,8 @@ async function refuseMissing(dir: string): Promise<void> {
 async function prepareDirectory(dir: string, platform: LmdbPlatform): Promise<DirectoryLock> {
   try {
     await makeDirectory(resolve(dir), 0o700);
-    await access(dir, constants.W_OK);
-    const { bavail, bsize } = await statfs(dir);
+    accessSync(dir, constants.W_OK);
+    const { bavail, bsize } = statfsSync(dir);
     const freeBytes = bavail * bsize;
     if (freeBytes < FREE_BYTES_MIN) throw storageFull(dir, undefined, { freeBytes, freeBytesMin: FREE_BYTES_MIN });
     return await lockDirectory(dir, platform.os);
@@ -258,7 +258,7 @@ async function prepareDirectory(dir: string, platform: LmdbPlatform): Promise<Di
  * directory is there and yet nothing can be made in it, as in /proc.
  */
 async function makeDirectory(dir: string, mode = 0o777): Promise<void> {
-  if (await isDirectory(dir)) return;
+  if (isDirectory(dir)) return;
   const parent = dirname(dir);
   if (parent !== dir) await makeDirectory(parent);
   try {
@@ -266,7 +266,7 @@ async function makeDirectory(dir: string, mode = 0o777): Promise<void> {
     await mkdir(dir, { mode });
   } catch (error) {
     // Somebody else may have made it at the same moment.
-    if (!(await isDirectory(dir))) throw error;
+    if (!isDirectory(dir)) throw error;
   }
 }
 
@@ -283,13 +283,13 @@ async function openTree(
   let ahead: LookingAhead | undefined;
   try {
     const dataPath = join(dir, DATA_FILE);
-    await refuseOtherFile(dir, dataPath);
+    refuseOtherFile(dir, dataPath);
     const isUnsynced = await refuseTorn(dir, platform);
     const isUnseen = lock === undefined && !(await isSeen(dir));
     // ⚑ reader-seen: what LMDB reads while its pages are used again may be anything, also the end of this process.
     if (isUnseen && (await isLocked(dir))) throw readerUnseen(dir);
     if (!isOpenHere(dataPath)) refuseTwin(dir);
-    if (lock?.isAfterDeath === false && (await isAsLeft(dir, dataPath, platform.checkedFirstBytes))) {
+    if (lock?.isAfterDeath === false && isAsLeft(dir, dataPath, platform.checkedFirstBytes)) {
       ahead = new LookingAhead(dataPath, RECORDS);
       if (ahead.isDamaged) throw pageDamaged(dir);
     } else if (await isDamaged(dir, dataPath, lock, platform)) {
@@ -341,7 +341,7 @@ async function isDamaged(
   lock: DirectoryLock | undefined,
   platform: LmdbPlatform,
 ): Promise<boolean> {
-  const size = (await statOf(dataPath))?.size ?? 0;
+  const size = statOf(dataPath)?.size ?? 0;
   if (size === 0) return false;
   if (lock !== undefined)
     return (lock.isAfterDeath || size <= platform.checkedFirstBytes) && !isSound(dataPath, RECORDS);
@@ -395,16 +395,16 @@ function openRecords(root: Root): Records | undefined {
 }
 
 /** Looks at the file before LMDB does: what is not LMDB's must not meet it. */
-async function refuseOtherFile(dir: string, dataPath: string): Promise<void> {
-  const found = await statOf(dataPath);
+function refuseOtherFile(dir: string, dataPath: string): void {
+  const found = statOf(dataPath);
   if (found === undefined) return;
   if (found.size === 0) throw cutOff(dir, 'it is empty');
   const magic = new Uint32Array(1);
-  const file = await open(dataPath, 'r');
+  const file = openSync(dataPath, 'r');
   try {
-    await file.read(new Uint8Array(magic.buffer), 0, magic.byteLength, LMDB_MAGIC_OFFSET);
+    readSync(file, magic, 0, magic.byteLength, LMDB_MAGIC_OFFSET);
   } finally {
-    await file.close();
+    closeSync(file);
   }
   if (magic[0] !== LMDB_MAGIC && !isKnown(dataPath))
     throw foreign(dir, `${DATA_FILE} is not of LMDB, or from a machine of the other byte order`);
@@ -472,6 +472,7 @@ function foreign(dir: string, why: string): HearsayError {
 
 /** True: an earlier build wrote it with `relaxed` since this machine started, and did not sync it. Of an earlier start: refused. */
 async function refuseTorn(dir: string, { bootId }: LmdbPlatform): Promise<boolean> {
+  if (!existsSync(join(dir, RELAXED_FILE))) return false;
   const lastBootId = await readFile(join(dir, RELAXED_FILE), 'latin1').catch(() => undefined);
   if (lastBootId === undefined) return false;
   if (isSameBoot(lastBootId, await bootId())) return true;
@@ -505,6 +506,13 @@ function isSameBoot(left: string, right: string): boolean {
   return Math.abs(Number(leftSecond) - Number(rightSecond)) <= BOOT_SECONDS_APART_MAX;
 }
 
-const statOf = (path: string): Promise<Stats | undefined> => stat(path).catch(() => undefined);
+/** Not by way of another thread, here and in the other small questions at a start: each would take ten times as long, and LMDB does not either. */
+function statOf(path: string): Stats | undefined {
+  try {
+    return statSync(path);
+  } catch {
+    return undefined;
+  }
+}
 
-const isDirectory = async (path: string): Promise<boolean> => (await statOf(path))?.isDirectory() === true;
+const isDirectory = (path: string): boolean => statOf(path)?.isDirectory() === true;

@@ -20,7 +20,8 @@
  * only heard on its own. LMDB, which maps its file into memory, is not for those either.
  */
 import { createHash, randomBytes } from 'node:crypto';
-import { mkdtemp, readdir, realpath, rename, rm, rmdir, symlink } from 'node:fs/promises';
+import { readdirSync, realpathSync, renameSync } from 'node:fs';
+import { mkdtemp, rm, rmdir, symlink } from 'node:fs/promises';
 import { connect, createServer, type Server } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -41,14 +42,14 @@ const PASSING_NAME = /^writer-\d+-[0-9a-f]{16}\.lock\.new$/;
  * and the file system's own error when nothing can be created there.
  */
 export async function lockDirectory(dir: string, platform: NodeJS.Platform = process.platform): Promise<DirectoryLock> {
-  const home = await realpath(dir);
+  const home = realpathSync.native(dir);
   return platform === 'win32' ? lockByPipe(home) : lockBySocket(home);
 }
 
 /** Whether somebody writes the store in `dir`, as far as this user may ask. */
 export async function isLocked(dir: string): Promise<boolean> {
-  const home = await realpath(dir);
-  const names = (await readdir(home)).filter((name) => LASTING_NAME.test(name));
+  const home = realpathSync.native(dir);
+  const names = readdirSync(home).filter((name) => LASTING_NAME.test(name));
   return inReach(home, async (near) => {
     for (const name of names) if (await isAnswered(join(near, name))) return true;
     return false;
@@ -83,7 +84,7 @@ async function lockBySocket(home: string): Promise<DirectoryLock> {
   try {
     const isAfterDeath = await inReach(home, async (near) => {
       server = await listen(join(near, `${name}.new`));
-      await rename(join(home, `${name}.new`), join(home, name));
+      renameSync(join(home, `${name}.new`), join(home, name));
       return refuseOthers(home, near, name);
     });
     return { release, isAfterDeath };
@@ -99,7 +100,7 @@ async function lockBySocket(home: string): Promise<DirectoryLock> {
 /** Returns whether somebody has died with the lock. */
 async function refuseOthers(home: string, near: string, own: string): Promise<boolean> {
   let hasDead = false;
-  for (const other of await readdir(home)) {
+  for (const other of readdirSync(home)) {
     const holder = LASTING_NAME.exec(other)?.[1];
     if (other === own || (holder === undefined && !PASSING_NAME.test(other))) continue;
     const answers = await isAnswered(join(near, other));

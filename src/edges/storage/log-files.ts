@@ -2,7 +2,7 @@
  * What the log asks of a disk: two files that are written over in turn. It is little, so that a test can have a disk of its own, whose power fails
  * between any two calls.
  */
-import { constants, readFileSync, writeSync } from 'node:fs';
+import { constants, fdatasync, readFileSync, writeSync, writevSync } from 'node:fs';
 import { type FileHandle, open, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { giveToOwner } from './owner.ts';
@@ -16,8 +16,8 @@ export type Turn = 0 | 1;
 export interface LogFiles {
   /** Opens both, and makes those that are missing, so that their names last. What is in them stays. */
   open(): Promise<void>;
-  /** undefined: it is written already. */
-  write(turn: Turn, bytes: Uint8Array, at: number): Promise<void> | undefined;
+  /** The parts one behind the other. undefined: they are written already. */
+  write(turn: Turn, parts: readonly Uint8Array[], at: number): Promise<void> | undefined;
   /** Resolves once all that was written to it is on the disk. */
   sync(turn: Turn): Promise<void>;
   /** Both as they are now, also while they are written; null: one is not there. Throws `FileUnreadable`. */
@@ -32,13 +32,15 @@ const NAMES = ['log.0', 'log.1'] as const;
 /** To copy so much takes less time than to wake another thread, which may do more. */
 const AT_ONCE_BYTES_MAX = 256 * 1024;
 
-/** A file grows by as much as it has, within these. */
+/** A file grows by as much as it has, within these. Not for frames that are as large: all their bytes would be written twice. */
 const ROOM_BYTES_MIN = 64 * 1024;
 const ZEROS = new Uint8Array(2 ** 20);
 
 interface LogFile {
   readonly handle: FileHandle;
   bytes: number;
+  /** The last sync, of which the handle does not know. */
+  synced?: Promise<void>;
 }
 
 export class LogFilesOfDirectory implements LogFiles {
@@ -63,12 +65,13 @@ export class LogFilesOfDirectory implements LogFiles {
     return NAMES.map((name) => join(this.#dir, name));
   }
 
-  write(turn: Turn, bytes: Uint8Array, at: number): Promise<void> | undefined {
+  write(turn: Turn, parts: readonly Uint8Array[], at: number): Promise<void> | undefined {
     const file = this.#files[turn] as LogFile;
     const { handle } = file;
-    if (bytes.length > AT_ONCE_BYTES_MAX) return writeWhole(handle, bytes, at);
-    for (let done = 0; done < bytes.length; ) done += writeSync(handle.fd, bytes, done, bytes.length - done, at + done);
-    this.#makeRoom(file, at + bytes.length);
+    const length = parts.reduce((sum, part) => sum + part.length, 0);
+    if (length > AT_ONCE_BYTES_MAX) return writeWhole(handle, parts, length, at);
+    for (let done = 0; done < length; ) done += writevSync(handle.fd, restOf(parts, done), at + done);
+    if (length < ROOM_BYTES_MIN) this.#makeRoom(file, at + length);
     return undefined;
   }
 
@@ -85,7 +88,11 @@ export class LogFilesOfDirectory implements LogFiles {
   }
 
   sync(turn: Turn): Promise<void> {
-    return (this.#files[turn] as LogFile).handle.datasync();
+    const file = this.#files[turn] as LogFile;
+    // The handle's own method takes a twentieth of a small commit longer.
+    return (file.synced = new Promise((resolve, reject) =>
+      fdatasync(file.handle.fd, (error) => (error === null ? resolve() : reject(error))),
+    ));
   }
 
   read(): [Buffer, Buffer] | null {
@@ -100,7 +107,11 @@ export class LogFilesOfDirectory implements LogFiles {
   }
 
   async close(): Promise<void> {
-    for (const { handle } of this.#files.splice(0)) await handle.close();
+    for (const { handle, synced } of this.#files.splice(0)) {
+      // Who has asked for it is told what became of it.
+      await synced?.catch(() => {});
+      await handle.close();
+    }
   }
 
   async remove(): Promise<void> {
@@ -108,8 +119,10 @@ export class LogFilesOfDirectory implements LogFiles {
   }
 }
 
-/** The system may take a part at a time. */
-async function writeWhole(file: FileHandle, bytes: Uint8Array, at: number): Promise<void> {
-  for (let done = 0; done < bytes.length; )
-    done += (await file.write(bytes, done, bytes.length - done, at + done)).bytesWritten;
+/** The system may take some of it at a time. */
+const restOf = (parts: readonly Uint8Array[], done: number): readonly Uint8Array[] =>
+  done === 0 ? parts : [Buffer.concat(parts).subarray(done)];
+
+async function writeWhole(file: FileHandle, parts: readonly Uint8Array[], length: number, at: number): Promise<void> {
+  for (let done = 0; done < length; ) done += (await file.writev(restOf(parts, done), at + done)).bytesWritten;
 }

@@ -1,7 +1,7 @@
 /**
  * The log's bytes. Each commit is one *frame*, so that it is there whole or not at all:
  *
- *     run  number  synced  length  checksum │ entries: key and value, or a deletion
+ *     run  number  synced  length  checksum │ entries (packed-entries.ts)
  *     8    8       8       4       4        │
  *
  * A *run* begins with a writer's first frame, and ends once the tree (LMDB) has all of them. Frames of another run are waste: files are written
@@ -14,7 +14,7 @@
  */
 import { crc32 } from 'node:zlib';
 import { Reader, refuseUnless, Writer } from '../../../crdts/bytes.ts';
-import { type Entry, TOMBSTONE } from './overlay.ts';
+import { unpacked } from './packed-entries.ts';
 import { Pending } from './pending.ts';
 
 /** Eight random bytes, as a byte string. No value holds them but by a chance that need not be counted with. */
@@ -32,36 +32,22 @@ const RUN_BYTES = 8;
 /** Where each part of a frame's head is. */
 const AT = { number: 8, synced: 16, length: 24, checksum: 28, entries: 32 } as const;
 export const HEAD_BYTES = AT.entries;
-const ENTRY_HEAD_BYTES = 6;
 
-export const frameBytes = (entryCount: number, bytes: number): number =>
-  AT.entries + entryCount * ENTRY_HEAD_BYTES + bytes;
-
-/** Writes a frame to the beginning of `target`, which has room for it (`frameBytes`). Returns its length. */
-export function writeFrame(
-  target: Buffer,
+/** What stands before these entries. */
+export function headOf(
   { run, number, synced }: { readonly run: Run; readonly number: number; readonly synced: number },
-  entries: Iterable<Entry>,
-): number {
-  let at: number = AT.entries;
-  for (const [key, value] of entries) {
-    target.writeUInt16LE(key.length, at);
-    target.writeUInt32LE(value === TOMBSTONE ? 0 : value.length + 1, at + 2);
-    at += ENTRY_HEAD_BYTES;
-    at += target.write(key, at, 'latin1');
-    target.set(value, at);
-    at += value.length;
-  }
-  target.write(run, 0, 'latin1');
-  target.writeDoubleLE(number, AT.number);
-  target.writeDoubleLE(synced, AT.synced);
-  target.writeUInt32LE(at - AT.entries, AT.length);
-  target.writeUInt32LE(checksumOf(target, 0, at), AT.checksum);
-  return at;
+  entries: Uint8Array,
+): Uint8Array {
+  const head = Buffer.allocUnsafe(HEAD_BYTES);
+  head.write(run, 0, 'latin1');
+  head.writeDoubleLE(number, AT.number);
+  head.writeDoubleLE(synced, AT.synced);
+  head.writeUInt32LE(entries.length, AT.length);
+  head.writeUInt32LE(checksumOf(head, entries), AT.checksum);
+  return head;
 }
 
-const checksumOf = (file: Buffer, from: number, to: number): number =>
-  crc32(file.subarray(from + AT.entries, to), crc32(file.subarray(from, from + AT.checksum)));
+const checksumOf = (head: Buffer, entries: Uint8Array): number => crc32(entries, crc32(head.subarray(0, AT.checksum)));
 
 interface Frame {
   readonly number: number;
@@ -73,11 +59,13 @@ interface Frame {
 function frameAt(file: Buffer, from: number): Frame | null {
   if (from + AT.entries > file.length) return null;
   const end = from + AT.entries + file.readUInt32LE(from + AT.length);
-  if (end > file.length || checksumOf(file, from, end) !== file.readUInt32LE(from + AT.checksum)) return null;
+  const entries = file.subarray(from + AT.entries, end);
+  if (end > file.length || checksumOf(file.subarray(from), entries) !== file.readUInt32LE(from + AT.checksum))
+    return null;
   return {
     number: file.readDoubleLE(from + AT.number),
     synced: file.readDoubleLE(from + AT.synced),
-    entries: file.subarray(from + AT.entries, end),
+    entries,
     end,
   };
 }
@@ -94,7 +82,7 @@ function* framesOf(file: Buffer, run: Run): Generator<Frame> {
 
 /** What the log has and the tree lacks. */
 export interface Logged {
-  /** Of all those frames together; values are views of the files' bytes. */
+  /** Of all those frames together. */
   readonly entries: Pending;
   /** The last frame of them. */
   readonly last: number;
@@ -128,13 +116,7 @@ export function readLogged({ run, has, begun }: LogNote, files: readonly Buffer[
 }
 
 function putEntries(bytes: Buffer, into: Pending): void {
-  for (let at = 0; at < bytes.length; ) {
-    const value = at + ENTRY_HEAD_BYTES + bytes.readUInt16LE(at);
-    const length = bytes.readUInt32LE(at + 2);
-    const key = bytes.toString('latin1', at + ENTRY_HEAD_BYTES, value);
-    at = value + Math.max(0, length - 1);
-    into.put(key, length === 0 ? TOMBSTONE : bytes.subarray(value, at));
-  }
+  for (const [key, value] of unpacked(bytes)) into.put(key, value);
 }
 
 const NOTE_VERSION = 1;

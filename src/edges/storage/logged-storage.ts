@@ -17,7 +17,7 @@
  */
 import { HearsayError } from '../../../crdts/error.ts';
 import { checkKey, KEY_BYTES_MAX, type Key, type RangeOptions } from '../../../crdts/store.ts';
-import { idle, soon, type Timer } from '../timers.ts';
+import { idle, type Timer } from '../timers.ts';
 import type { Snapshot, Storage } from './contract.ts';
 import type { LogFiles } from './log-files.ts';
 import { joined, newestOf, rangeOver, SnapshotWithLog } from './layers.ts';
@@ -26,6 +26,7 @@ import { NewRows } from './new-rows.ts';
 import { type Entry, TOMBSTONE } from './overlay.ts';
 import { Pending } from './pending.ts';
 import { storageClosed } from './refusals.ts';
+import { SpareLayers } from './spare-layers.ts';
 import { commitFailure } from './storage-errors.ts';
 import type { Tree } from './tree.ts';
 import { WriteLog } from './write-log.ts';
@@ -75,14 +76,9 @@ const MOVE_HASTE = 2;
 /** To keep an entry in the tree takes more than its bytes. */
 const TREE_RATIO = 1.5;
 
-/**
- * A layer of what is logged. With more, everybody waits when it grows, or is put in order; with fewer, each read looks through more of them.
- */
-const LAYER_ENTRIES_MAX = 65_536;
-
 /** Batches that become durable together. All their commits return `promise`. */
 interface Group {
-  entries: Pending;
+  readonly entries: Pending;
   bytes: number;
   readonly promise: Promise<void>;
   readonly resolve: () => void;
@@ -91,12 +87,15 @@ interface Group {
 
 export class LoggedStorage implements Storage {
   readonly kind = 'lmdb';
+  readonly isCopying = true;
   readonly #tree: Tree;
   readonly #files: LogFiles;
   readonly #settings: LoggedSettings;
   readonly #pace: LogPace;
   #open = new Pending();
   #openBytes = 0;
+  /** For batches, of which two are under way at most, and for what is logged. */
+  readonly #spares = { batch: new SpareLayers(2), logged: new SpareLayers(1) };
   #queued: Group | undefined;
   #writing: Group | undefined;
   /** Durable and not in the tree, the newest last. Only the newest one changes; snapshots have the others. */
@@ -213,11 +212,13 @@ export class LoggedStorage implements Storage {
 
   /** Moves the open batch into the queue, and wakes the queue when it sleeps. */
   #enqueue(): Group {
-    const group = (this.#queued ??= newGroup());
-    if (group.entries.size === 0) group.entries = this.#open;
-    else group.entries.putAll(this.#open);
+    const group = (this.#queued ??= newGroup(this.#open));
+    if (group.entries !== this.#open) {
+      group.entries.putAll(this.#open);
+      this.#spares.batch.give(this.#open);
+    }
     group.bytes += this.#openBytes;
-    this.#open = new Pending();
+    this.#open = this.#spares.batch.take();
     this.#openBytes = 0;
     this.#writeNext();
     return group;
@@ -257,9 +258,9 @@ export class LoggedStorage implements Storage {
   #write(group: Group): Promise<void> | undefined {
     const { entries, bytes } = group;
     this.#tree.refuseFull(TREE_RATIO * (this.#loggedBytes + bytes));
-    if (this.#isLarge(group)) return this.#tree.write(entries.entries());
-    if (this.#log !== undefined) return this.#log.append(entries, bytes);
-    if (this.#commitCount++ < this.#pace.directCommits) return this.#tree.write(entries.entries());
+    if (this.#isLarge(group)) return this.#tree.write(entries.lent());
+    if (this.#log !== undefined) return this.#log.append(entries.pack());
+    if (this.#commitCount++ < this.#pace.directCommits) return this.#tree.write(entries.lent());
     return this.#begin(entries);
   }
 
@@ -267,7 +268,7 @@ export class LoggedStorage implements Storage {
   async #begin(entries: Pending): Promise<void> {
     const log = new WriteLog(this.#files, this.#settings.isRelaxed);
     await this.#files.open();
-    await this.#tree.write(entries.entries(), log.note(0, 0));
+    await this.#tree.write(entries.lent(), log.note(0, 0));
     this.#log = log;
   }
 
@@ -275,6 +276,7 @@ export class LoggedStorage implements Storage {
     if (this.#writing !== group) return;
     this.#writing = undefined;
     if (this.#log !== undefined && this.#log.last > this.#has) this.#keep(group);
+    this.#spares.batch.give(group.entries);
     group.resolve();
     this.#writeNext();
   }
@@ -282,13 +284,10 @@ export class LoggedStorage implements Storage {
   /** The log has it, and the tree has not. */
   #keep({ entries, bytes }: Group): void {
     this.#loggedBytes += bytes;
-    const newest = this.#logged.at(-1);
-    if (newest === undefined || newest.size === 0) this.#logged.splice(-1, 1, entries);
-    else if (newest.size + entries.size <= LAYER_ENTRIES_MAX) newest.putAll(entries);
-    else {
-      soon(() => newest.arrange());
-      this.#logged.push(entries);
-    }
+    if (this.#logged.length === 0) this.#logged.push(this.#spares.logged.take());
+    const newest = this.#logged.at(-1) as Pending;
+    newest.putAll(entries);
+    newest.prepare();
     this.#timer ??= idle(setTimeout(() => this.#due(), MOVE_MS[this.#settings.isRelaxed ? 'relaxed' : 'strict']));
     this.#turnWhenDue();
   }
@@ -317,6 +316,7 @@ export class LoggedStorage implements Storage {
     this.#logged = [];
     this.#loggedBytes = 0;
     this.#move = this.#moveAll(this.#log, this.#moving, isEnd).then(() => {
+      for (const layer of this.#moving) this.#spares.logged.give(layer);
       this.#moving = [];
       this.#move = undefined;
       this.#turnWhenDue();
@@ -372,6 +372,7 @@ export class LoggedStorage implements Storage {
     } finally {
       clearTimeout(this.#timer);
       await this.#move;
+      for (const spares of Object.values(this.#spares)) spares.drop();
       await this.#tree.close();
       await this.#files.close();
       await this.#settings.afterClose(this.#failure === undefined);
@@ -414,12 +415,12 @@ function isEmpty(tree: Tree): boolean {
   }
 }
 
-function newGroup(): Group {
+function newGroup(entries: Pending): Group {
   let resolve!: () => void;
   let reject!: (error: HearsayError) => void;
   const promise = new Promise<void>((whenDone, whenFailed) => {
     resolve = whenDone;
     reject = whenFailed;
   });
-  return { entries: new Pending(), bytes: 0, promise, resolve, reject };
+  return { entries, bytes: 0, promise, resolve, reject };
 }

@@ -6,11 +6,9 @@
  *
  * ⚑ half-moved: before the tree has a part of them it says so, and it says that it has all only once they are on its disk.
  */
-import { firstIndex } from '../../../crdts/search.ts';
-import type { Key } from '../../../crdts/store.ts';
 import { soon } from '../timers.ts';
 import type { LogNote } from './log-frames.ts';
-import type { Entry } from './overlay.ts';
+import { type Entry, overlaid } from './overlay.ts';
 import type { Pending } from './pending.ts';
 import type { Tree } from './tree.ts';
 
@@ -18,13 +16,9 @@ import type { Tree } from './tree.ts';
 export const SLICE_ENTRIES = 125;
 /** Slices that the tree may be behind. Those that wait share its next transaction. */
 const SLICES_AHEAD = 512;
-/** Of so many keys one is looked at, to find where slices are to begin. */
-const KEYS_A_SAMPLE = 32;
 
 /** Of a turn of the event loop, ms. Others may wait for more than one such piece of work. */
 export const TURN_MS = 1.5;
-/** Looked at between two looks at the clock. */
-const KEYS_A_LOOK = 256;
 
 const nextTurn = (): Promise<void> => new Promise((resolve) => soon(resolve));
 
@@ -60,10 +54,10 @@ export async function moveInto(
   turnMs: () => number = () => TURN_MS,
 ): Promise<void> {
   const turns = new Turns(turnMs);
-  const slices = await slicesOf(layers, sliceEntries, turns);
-  const last = slices.pop() ?? [];
   const writes: Promise<void>[] = [];
-  for (const slice of slices) {
+  const entries = inOrder(layers)[Symbol.iterator]();
+  let slice = sliceOf(entries, sliceEntries);
+  for (; slice.length === sliceEntries; slice = sliceOf(entries, sliceEntries)) {
     const written = tree.write(slice, writes.length === 0 ? begun : undefined);
     // What it rejects with is told below.
     written.catch(() => {});
@@ -72,39 +66,20 @@ export async function moveInto(
     if (turns.isOver) await turns.next();
   }
   await Promise.all(writes);
-  await tree.write(last, done);
+  await tree.write(slice, done);
 }
 
-/** By ranges of keys. Within one, the older layers come first, so that newer entries come to stand. */
-async function slicesOf(layers: readonly Pending[], sliceEntries: number, turns: Turns): Promise<Entry[][]> {
-  const borders = await bordersOf(layers, sliceEntries, turns);
-  const slices: Entry[][] = [[], ...borders.map(() => [])];
-  let count = 0;
-  for (const layer of layers) {
-    for (const entry of layer.entries()) {
-      slices[firstIndex(borders.length, (i) => (borders[i] as Key) > entry[0])]?.push(entry);
-      if (++count % KEYS_A_LOOK === 0 && turns.isOver) await turns.next();
-    }
-  }
-  return slices.filter(({ length }) => length > 0);
+/** Under each key the newest entry. */
+function inOrder([oldest, ...newer]: readonly Pending[]): Iterable<Entry> {
+  return newer.reduce((older, layer) => overlaid(layer.lent(), older, false), oldest?.lent() ?? []);
 }
 
-/** The first key of each slice but the first. */
-async function bordersOf(layers: readonly Pending[], sliceEntries: number, turns: Turns): Promise<Key[]> {
-  const size = layers.reduce((sum, layer) => sum + layer.size, 0);
-  if (size <= sliceEntries) return [];
-  const step = Math.min(KEYS_A_SAMPLE, sliceEntries);
-  const sample: Key[] = [];
-  let count = 0;
-  for (const layer of layers) {
-    for (const key of layer.keys()) {
-      if (count++ % step === 0) sample.push(key);
-      if (count % KEYS_A_LOOK === 0 && turns.isOver) await turns.next();
-    }
+function sliceOf(entries: Iterator<Entry>, count: number): Entry[] {
+  const slice: Entry[] = [];
+  while (slice.length < count) {
+    const next = entries.next();
+    if (next.done === true) break;
+    slice.push(next.value);
   }
-  sample.sort();
-  const samplesASlice = sliceEntries / step;
-  return Array.from({ length: Math.floor(sample.length / samplesASlice) }, (_, i) => {
-    return sample[Math.floor((i + 1) * samplesASlice)];
-  }).filter((key) => key !== undefined);
+  return slice;
 }

@@ -10,6 +10,7 @@
  * Source: Putze, Sanders, Singler, *Cache-, hash- and space-efficient Bloom filters* (2007), §3: all bits of a key lie in one line of the cache.
  */
 import type { Key } from '../../../crdts/store.ts';
+import { hashOfKey, mixed } from './key-hash.ts';
 
 /** Of 64 bytes: a megabyte in all. */
 const BLOCKS = 2 ** 14;
@@ -23,8 +24,7 @@ const [RECORDS, GROUPS] = ['r'.charCodeAt(0), 'i'.charCodeAt(0)];
 export class NewRows {
   readonly #bits = new Int32Array(BLOCKS * WORDS_A_BLOCK);
   #count = 0;
-  /** Of the key that was looked at last: who reads a record often writes it next. */
-  #key: Key = '';
+  /** Of the key that was looked at last. */
   #block = 0;
   #first = 0;
   #second = 0;
@@ -34,20 +34,10 @@ export class NewRows {
   }
 
   #look(key: Key): void {
-    if (key === this.#key) return;
-    let high = 0x2545f491;
-    let low = 0x4f6cdd1d;
-    for (let i = 0; i < key.length; i++) {
-      const byte = key.charCodeAt(i);
-      high = Math.imul(high ^ byte, 0x01000193);
-      low = Math.imul(low + byte, 0x2c1b3c6d) ^ (low >>> 13);
-    }
-    high ^= high >>> 15;
-    low ^= low >>> 16;
-    this.#key = key;
-    this.#block = (high & (BLOCKS - 1)) * WORDS_A_BLOCK;
-    this.#first = low;
-    this.#second = Math.imul(high, 0x297a2d39);
+    const hash = hashOfKey(key);
+    this.#block = (hash & (BLOCKS - 1)) * WORDS_A_BLOCK;
+    this.#first = mixed(hash);
+    this.#second = hash;
   }
 
   /** Whether the key is that of a record or a group, and was never written. */

@@ -1,102 +1,205 @@
 /**
- * Writes on their way to the tree: one layer of what reads look through (overlay.ts).
+ * Writes on their way to the tree: one layer of what reads look through (overlay.ts). It has no object for an entry, however many there are.
  *
- * Most are put, handed over and forgotten without a range being asked for in between. So keys are put in order only once somebody asks, and only
- * those of the spaces that he asks for: a key's first byte says which it is (src/sync/key-spaces.ts).
+ *     hash of the key ─▶ slots: hash and number ─▶ places, by number ─▶ the entries, packed (packed-entries.ts)
+ *
+ * A key that is written again keeps its number, and gets a new place at the end; the old one is waste until `pack`. Most keys are put, handed
+ * over and forgotten without a range being asked for in between, so they are put in order only then (key-order.ts).
+ *
+ * Always true: at most half of the slots are taken; a key is in the first one from that of its hash on which was free.
  */
-import { SortedKeys } from '../../../crdts/sorted-keys.ts';
+import { copyOf } from '../../../crdts/bytes.ts';
 import type { Key, RangeOptions } from '../../../crdts/store.ts';
-import type { Entry } from './overlay.ts';
-
-/** Keys that begin with one byte. */
-class Space {
-  #keys = new SortedKeys();
-  #size = 0;
-  /** Those that came since a range was asked for. */
-  #fresh: Key[] = [];
-
-  /** `key` is not there. */
-  add(key: Key): void {
-    this.#fresh.push(key);
-  }
-
-  inOrder(): SortedKeys {
-    const fresh = this.#fresh;
-    if (fresh.length === 0) return this.#keys;
-    this.#size += fresh.length;
-    this.#fresh = [];
-    // Neighbours go into the same block.
-    fresh.sort();
-    if (fresh.length * KEYS_A_NEW_ONE >= this.#size) {
-      // Sorting goes over what is in order already, and only joins it.
-      for (const key of this.#keys.range('', KEYS_END, false)) fresh.push(key);
-      fresh.sort();
-      this.#keys = new SortedKeys();
-    }
-    for (const key of fresh) this.#keys.insert(key);
-    return this.#keys;
-  }
-}
+import { hashOfKey } from './key-hash.ts';
+import { KeyOrder, type NumberedKeys } from './key-order.ts';
+import { type Entry, TOMBSTONE } from './overlay.ts';
+import { PackedEntries } from './packed-entries.ts';
 
 const KEYS_END: Key = '\u0100';
+const KEYS_MIN = 16;
+/** Or as much as is no waste, where that is more. */
+const WASTE_BYTES_MAX = 8 * 2 ** 20;
+/** Two slots of two numbers. */
+const SLOT_WORDS_A_KEY = 4;
 
-/** Of so many keys, one that is new is put in its place; where there are more, all are put in order anew, which takes less for each. */
-const KEYS_A_NEW_ONE = 4;
-
-export class Pending {
-  readonly #values = new Map<Key, Uint8Array>();
-  /** By the first byte of their keys, from the first range on. */
-  #spaces: (Space | undefined)[] | undefined;
+export class Pending implements NumberedKeys {
+  readonly #packed = new PackedEntries();
+  /** Two numbers each: the hash, and the key's number + 1; 0: it is free. */
+  #slots: Int32Array = new Int32Array(SLOT_WORDS_A_KEY * KEYS_MIN);
+  #places: Int32Array = new Int32Array(KEYS_MIN);
+  #hashes: Int32Array = new Int32Array(KEYS_MIN);
+  #size = 0;
+  #wasteBytes = 0;
+  #order: KeyOrder | undefined;
+  /** Ranges that have not ended, and those who `keep` it. */
+  #readerCount = 0;
 
   get size(): number {
-    return this.#values.size;
+    return this.#size;
   }
 
+  /** Of its entries, waste too. */
+  get bytes(): number {
+    return this.#packed.length;
+  }
+
+  /** A copy, or `TOMBSTONE`. */
   get(key: Key): Uint8Array | undefined {
-    return this.#values.get(key);
+    if (this.#size === 0) return undefined;
+    const taken = this.#slots[this.#slotOf(hashOfKey(key), key) + 1] as number;
+    return taken === 0 ? undefined : own(this.#packed.valueAt(this.#placeOf(taken - 1)));
   }
 
+  /** Copies both. */
   put(key: Key, value: Uint8Array): void {
-    if (this.#spaces !== undefined && !this.#values.has(key)) this.#note(key, this.#spaces);
-    this.#values.set(key, value);
-  }
-
-  #note(key: Key, spaces: (Space | undefined)[]): void {
-    (spaces[key.charCodeAt(0)] ??= new Space()).add(key);
-  }
-
-  #inSpaces(): (Space | undefined)[] {
-    const spaces: (Space | undefined)[] = [];
-    for (const key of this.#values.keys()) this.#note(key, spaces);
-    return spaces;
-  }
-
-  /** Puts the keys in order now, so that who asks for a range later does not wait for that. */
-  arrange(): void {
-    for (const space of (this.#spaces ??= this.#inSpaces())) space?.inOrder();
+    this.#enter(hashOfKey(key), this.#packed.add(key, value));
+    this.#limitWaste();
   }
 
   putAll(newer: Pending): void {
-    for (const [key, value] of newer.#values) this.put(key, value);
+    const start = this.#packed.addPacked(newer.#packed.bytes());
+    this.#wasteBytes += newer.#wasteBytes;
+    for (let i = 0; i < newer.#size; i++) this.#enter(newer.#hashes[i] as number, start + newer.#placeOf(i));
+    this.#limitWaste();
   }
 
-  keys(): Iterable<Key> {
-    return this.#values.keys();
+  /** One batch, or one message of a peer, may change a record of a megabyte ten thousand times. */
+  #limitWaste(): void {
+    if (this.#wasteBytes > WASTE_BYTES_MAX && this.#wasteBytes > this.bytes / 2) this.pack();
   }
 
-  /** All of them, in no order that means anything. */
-  entries(): Iterable<Entry> {
-    return this.#values;
+  #placeOf(number: number): number {
+    return this.#places[number] as number;
   }
 
-  *range(start: Key, end: Key, { reverse = false }: Pick<RangeOptions, 'reverse'> = {}): Generator<Entry, void> {
-    if (start >= end) return;
-    const spaces = (this.#spaces ??= this.#inSpaces());
-    const [low, high] = [start === '' ? 0 : start.charCodeAt(0), Math.min(end.charCodeAt(0), spaces.length - 1)];
-    for (let i = 0; i <= high - low; i++) {
-      const space = spaces[reverse ? high - i : low + i];
-      if (space === undefined) continue;
-      for (const key of space.inOrder().range(start, end, reverse)) yield [key, this.#values.get(key) as Uint8Array];
+  /** The slot that has the key, or is free for it. `key`: itself, or the place of an entry that has it. */
+  #slotOf(hash: number, key: Key | number): number {
+    const slots = this.#slots;
+    const mask = slots.length - 2;
+    for (let at = hash & mask; ; at = (at + 2) & mask) {
+      const taken = slots[at + 1] as number;
+      if (taken === 0 || (slots[at] === hash && this.#isAt(this.#placeOf(taken - 1), key))) return at;
     }
   }
+
+  #isAt(place: number, key: Key | number): boolean {
+    return (typeof key === 'string' ? this.#packed.compareWith(place, key) : this.#packed.compare(place, key)) === 0;
+  }
+
+  #enter(hash: number, place: number): void {
+    if (this.#size === this.#places.length) this.#grow();
+    const slots = this.#slots;
+    const at = this.#slotOf(hash, place);
+    if (slots[at + 1] === 0) {
+      this.#hashes[this.#size] = hash;
+      slots[at] = hash;
+      slots[at + 1] = ++this.#size;
+    } else this.#wasteBytes += this.#packed.sizeAt(this.#placeOf((slots[at + 1] as number) - 1));
+    this.#places[(slots[at + 1] as number) - 1] = place;
+  }
+
+  #grow(): void {
+    this.#places = doubled(this.#places);
+    this.#hashes = doubled(this.#hashes);
+    const before = this.#slots;
+    const slots = (this.#slots = new Int32Array(2 * before.length));
+    const mask = slots.length - 2;
+    for (let from = 0; from < before.length; from += 2) {
+      if (before[from + 1] === 0) continue;
+      let at = (before[from] as number) & mask;
+      while (slots[at + 1] !== 0) at = (at + 2) & mask;
+      slots[at] = before[from] as number;
+      slots[at + 1] = before[from + 1] as number;
+    }
+  }
+
+  /** Each entry once, as a frame has them: a view, until the next change. */
+  pack(): Uint8Array {
+    if (this.#wasteBytes > 0) {
+      const numbers = Array.from(this.#places.subarray(0, this.#size).keys());
+      let end = 0;
+      for (const number of numbers.sort((left, right) => this.#placeOf(left) - this.#placeOf(right))) {
+        const place = this.#placeOf(number);
+        this.#places[number] = end;
+        end = this.#packed.move(place, end);
+      }
+      this.#packed.cut(end);
+      this.#wasteBytes = 0;
+    }
+    return this.#packed.bytes();
+  }
+
+  /** It is never cleared. */
+  keep(): void {
+    this.#readerCount++;
+  }
+
+  /** Empties it, so that its memory is used again. False: somebody may still read it, and it stays as it is. */
+  tryClear(): boolean {
+    if (this.#readerCount > 0) return false;
+    this.#order = undefined;
+    const slots = this.#slots;
+    const mask = slots.length - 2;
+    // Not all slots: a few keys may be where many were before.
+    for (let i = 0; i < this.#size; i++)
+      for (let at = (this.#hashes[i] as number) & mask; slots[at + 1] !== 0; at = (at + 2) & mask) slots[at + 1] = 0;
+    this.#packed.cut(0);
+    this.#size = 0;
+    this.#wasteBytes = 0;
+    return true;
+  }
+
+  // ---------------------------------------------------------------- in order
+
+  compare(left: number, right: number): number {
+    return this.#packed.compare(this.#placeOf(left), this.#placeOf(right));
+  }
+
+  compareWith(number: number, key: Key): number {
+    return this.#packed.compareWith(this.#placeOf(number), key);
+  }
+
+  get #ordered(): KeyOrder {
+    return (this.#order ??= new KeyOrder(this));
+  }
+
+  /** As that of `KeyOrder`. */
+  prepare(): void {
+    this.#ordered.prepare();
+  }
+
+  /** All of them in order. Values are views, good until the next change or `pack`. */
+  lent(): Iterable<Entry> {
+    return this.#entries(this.#ordered.range('', KEYS_END, false), false);
+  }
+
+  /** Values are copies. */
+  range(start: Key, end: Key, { reverse = false }: Pick<RangeOptions, 'reverse'> = {}): Iterable<Entry> {
+    if (start >= end) return [];
+    // Now, and not in the generator, which runs only once it is read.
+    this.#readerCount++;
+    return this.#entries(this.#ordered.range(start, end, reverse), true);
+  }
+
+  *#entries(blocks: Iterable<readonly number[]>, isRange: boolean): Generator<Entry, void> {
+    try {
+      for (const numbers of blocks)
+        for (let i = 0; i < numbers.length; i++) {
+          const place = this.#placeOf(numbers[i] as number);
+          const value = this.#packed.valueAt(place);
+          yield [this.#packed.keyAt(place), isRange ? own(value) : value];
+        }
+    } finally {
+      if (isRange) this.#readerCount--;
+    }
+  }
+}
+
+/** A view would keep the whole layer in memory, and change when that is used again. */
+const own = (value: Uint8Array): Uint8Array => (value === TOMBSTONE ? value : copyOf(value));
+
+function doubled(numbers: Int32Array): Int32Array {
+  const more = new Int32Array(2 * numbers.length);
+  more.set(numbers);
+  return more;
 }

@@ -10,7 +10,8 @@ import type { Entry } from './overlay.ts';
 export interface Tree extends Pick<OrderedStore, 'get' | 'range'> {
   /**
    * Writes all of them, or nothing, and resolves once they are on the disk, after all that was written before. A `TOMBSTONE` deletes. `note`: what it
-   * has of the log from then on; null: all there was. Rejects with what a commit fails with.
+   * has of the log from then on; null: all there was. Rejects with what a commit fails with. The values must stay as they are until then,
+   * and no longer.
    */
   write(entries: Iterable<Entry>, note?: LogNote | null): Promise<void>;
   /** Throws `StorageFull` where so many bytes more are too many. */

@@ -10,12 +10,8 @@
  * nothing is synced but before a move, and a power cut may tear any since.)
  */
 import { randomBytes } from 'node:crypto';
-import { frameBytes, HEAD_BYTES, type LogNote, type Run, writeFrame } from './log-frames.ts';
+import { HEAD_BYTES, headOf, type LogNote, type Run } from './log-frames.ts';
 import type { LogFiles, Turn } from './log-files.ts';
-import type { Pending } from './pending.ts';
-
-/** Up to here a buffer is kept for the next frame. */
-const KEPT_BYTES_MAX = 2 ** 20;
 
 export class WriteLog {
   readonly run: Run = randomBytes(8).toString('latin1');
@@ -29,7 +25,6 @@ export class WriteLog {
   /** The last frame is not durable yet. */
   #isUnderWay = false;
   #synced = 0;
-  #buffer = Buffer.allocUnsafeSlow(KEPT_BYTES_MAX / 8);
 
   constructor(files: LogFiles, isRelaxed: boolean) {
     this.#files = files;
@@ -51,15 +46,10 @@ export class WriteLog {
   }
 
   /** Resolves once it is durable; undefined: it is. None other may be under way. After one that has failed, nothing more is to be written. */
-  append(entries: Pending, bytes: number): Promise<void> | undefined {
-    const length = frameBytes(entries.size, bytes);
-    const buffer = this.#bufferOf(length);
-    const frame = buffer.subarray(
-      0,
-      writeFrame(buffer, { run: this.run, number: ++this.#last, synced: this.#synced }, entries.entries()),
-    );
+  append(entries: Uint8Array): Promise<void> | undefined {
+    const frame = [headOf({ run: this.run, number: ++this.#last, synced: this.#synced }, entries), entries];
     this.#lastAt = this.#at;
-    this.#at += frame.length;
+    this.#at += HEAD_BYTES + entries.length;
     this.#isUnderWay = true;
     const written = this.#files.write(this.#turn, frame, this.#lastAt);
     if (!this.#isRelaxed || written !== undefined) return this.#finish(written);
@@ -68,7 +58,8 @@ export class WriteLog {
   }
 
   async #finish(written: Promise<void> | undefined): Promise<void> {
-    await written;
+    // Not even a moment later: the disk would wait for the end of a turn that may be long.
+    if (written !== undefined) await written;
     if (!this.#isRelaxed) {
       await this.#files.sync(this.#turn);
       this.#synced = this.#last;
@@ -76,18 +67,11 @@ export class WriteLog {
     this.#isUnderWay = false;
   }
 
-  #bufferOf(length: number): Buffer {
-    if (length <= this.#buffer.length) return this.#buffer;
-    const buffer = Buffer.allocUnsafeSlow(Math.max(length, 2 * this.#buffer.length));
-    if (buffer.length <= KEPT_BYTES_MAX) this.#buffer = buffer;
-    return buffer;
-  }
-
   /** The frame that is under way, if one is, will be promised to nobody: as far as the disk still listens, it is not there at the next start. */
   forgetUnderWay(): void {
     if (!this.#isUnderWay) return;
     try {
-      this.#files.write(this.#turn, new Uint8Array(HEAD_BYTES), this.#lastAt)?.catch(() => {});
+      this.#files.write(this.#turn, [new Uint8Array(HEAD_BYTES)], this.#lastAt)?.catch(() => {});
     } catch {
       // Whether it is there or not, it is whole.
     }
