@@ -9,13 +9,15 @@ export interface Shape {
 /** What most items are measured with. */
 export const USUAL: Shape = { keyBytes: 16, valueBytes: 100 };
 
+/** As the chunks of documents are. */
+export const LARGE: Shape = { keyBytes: 16, valueBytes: 10_000 };
+
 /** Shapes that are printed for information. */
 export const OTHERS: readonly Shape[] = [
   { keyBytes: 8, valueBytes: 100 },
   { keyBytes: 200, valueBytes: 100 },
   { keyBytes: 16, valueBytes: 10 },
   { keyBytes: 16, valueBytes: 1_000 },
-  { keyBytes: 16, valueBytes: 10_000 },
 ];
 
 /** Key + value. */

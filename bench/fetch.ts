@@ -1,11 +1,11 @@
 /**
  * A fresh replica that fetches everything from another over loopback: bytes, time, memory.
  *
- * Time is from before the store is opened until both know that they have the same, against raw lmdb that puts as many
+ * Time is from before the store is opened, its code loaded as that of the others is, until both know that they have the same, against raw lmdb that puts as many
  * records of that size in batches of 1,000. Memory is measured in runs of their own, since garbage is collected all along.
  */
 import { generateKey } from '../src/edges/trust/key.ts';
-import { countOf, nameOf, OTHERS, type Shape, USUAL } from './data.ts';
+import { countOf, LARGE, nameOf, OTHERS, type Shape, USUAL } from './data.ts';
 import {
   Child,
   type Effort,
@@ -17,7 +17,7 @@ import {
   type Row,
   withDirectory,
 } from './harness.ts';
-import { fillNew, join, linkBytes, memoryPeak, PEER, start, synced, watchMemory } from './peer.ts';
+import { fillNew, join, linkBytes, load, memoryPeak, PEER, start, synced, watchMemory } from './peer.ts';
 import { WRITES, writeLmdb } from './writes.ts';
 
 export const fetch: Group = { name: 'fetch', run };
@@ -27,7 +27,7 @@ async function* run({ isQuick, rounds }: Effort): AsyncGenerator<Row> {
   yield* fetchAll(`${count} records`, count, USUAL, rounds, true);
   yield await sealedRow(count, rounds);
   yield* memoryRows(isQuick ? [5_000, 20_000] : [20_000, 100_000, 300_000]);
-  for (const shape of OTHERS) {
+  for (const shape of [...OTHERS, LARGE]) {
     const some = countOf(shape, count);
     yield* fetchAll(`${some} records, ${nameOf(shape)}`, some, shape, 1, false);
   }
@@ -152,6 +152,7 @@ const fetchOurs = (count: number, shape: Shape, key?: string): Promise<Figures> 
   withPair(count, shape, fetchTimed, key);
 
 async function fetchTimed({ count, key, full, address, fresh, freshDir }: Pair): Promise<Figures> {
+  await fresh.call(load);
   const beginMs = performance.now();
   await fresh.call(start, { dir: freshDir, key, join: [address] });
   await fresh.call(synced);

@@ -36,6 +36,11 @@ export interface PeerOptions {
 /** An address where nobody is: nodes that tell it to each other meet through a relay that one of them joins, or not at all. */
 export const ONLY_THE_RELAY: readonly string[] = ['http://127.0.0.1:1'];
 
+/** Loads the code that opening would. */
+export async function load(): Promise<void> {
+  await import('lmdb');
+}
+
 /** Opens it, listening; returns its address. */
 export async function start({ serve, ...options }: PeerOptions): Promise<string> {
   opened = await open({ ...options, listen: { port: 0, serve } });

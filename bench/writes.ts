@@ -10,7 +10,7 @@
  */
 import { open as openRaw } from 'lmdb';
 import { open } from '../src/index.ts';
-import { countOf, nameOf, OTHERS, outstanding, randomKeys, randomValues, type Shape, USUAL } from './data.ts';
+import { countOf, LARGE, nameOf, OTHERS, outstanding, randomKeys, randomValues, type Shape, USUAL } from './data.ts';
 import {
   type Effort,
   type Figures,
@@ -24,6 +24,9 @@ import {
 
 const OUTSTANDING = 256;
 const BATCH = 1_000;
+/** Of large values a batch has fewer: it may have 8 MiB. */
+const BATCH_BYTES_MAX = 5_000_000;
+const batchOf = ({ valueBytes }: Shape): number => Math.min(BATCH, Math.floor(BATCH_BYTES_MAX / valueBytes));
 /** Of the writes of the other ways, one in so many: each waits for a sync. */
 const ALONE_SHARE = 20;
 
@@ -47,6 +50,17 @@ async function* run({ isQuick, rounds }: Effort): AsyncGenerator<Row> {
   yield* compare('outstanding', LABELS.outstanding, { atLeast: 2 }, count, USUAL, rounds);
   yield* compare('batches', LABELS.batches, { atLeast: 1 }, count, USUAL, rounds);
   yield* compare('alone', LABELS.alone, { atLeast: 1.2 }, count / ALONE_SHARE, USUAL, rounds);
+  for (const way of ['outstanding', 'batches', 'alone'] as const) {
+    const label = `${way === 'batches' ? `batches of ${batchOf(LARGE)}` : LABELS[way]}, ${nameOf(LARGE)}`;
+    yield* compare(
+      way,
+      label,
+      { atLeast: 0.8 },
+      countOf(LARGE, way === 'alone' ? count / ALONE_SHARE : count),
+      LARGE,
+      rounds,
+    );
+  }
   for (const shape of OTHERS) {
     const label = `${LABELS.outstanding}, ${nameOf(shape)}`;
     yield* compare('outstanding', label, undefined, countOf(shape, count), shape, 1);
@@ -165,7 +179,7 @@ export async function writeTwice(count: number, shape: Shape, writer: Writer): P
     const values = randomValues(count, shape);
     const cpuBefore = process.cpuUsage();
     const beginMs = performance.now();
-    await writeAll(keys, values, writer);
+    await writeAll(keys, values, writer, batchOf(shape));
     const ms = performance.now() - beginMs;
     const cpu = process.cpuUsage(cpuBefore);
     figures[`${kind}PerS`] = (1_000 * count) / ms;
@@ -178,12 +192,13 @@ async function writeAll(
   keys: readonly string[],
   values: readonly Uint8Array[],
   { write, batch, way }: Writer,
+  batchCount: number,
 ): Promise<void> {
   const writeOne = (i: number): PromiseLike<unknown> => write(keys[i] as string, values[i] as Uint8Array);
   if (way !== 'batches') return outstanding(keys.length, way === 'alone' ? 1 : OUTSTANDING, writeOne);
-  for (let from = 0; from < keys.length; from += BATCH) {
+  for (let from = 0; from < keys.length; from += batchCount) {
     await batch(() => {
-      for (let i = from; i < Math.min(from + BATCH, keys.length); i++) void writeOne(i);
+      for (let i = from; i < Math.min(from + batchCount, keys.length); i++) void writeOne(i);
     });
   }
 }
