@@ -220,7 +220,7 @@ export class Lists {
 
   /** As `changed`, where it was written to below all that may hide it. */
   written(path: Path, before: readonly Entry[], after: readonly Entry[]): void {
-    this.#changed(path, [before, after], true);
+    if (!this.isEmpty) this.#changed(path, [before, after], true);
   }
 
   #changed(path: Path, versions: readonly (readonly Entry[])[], isSeen: boolean): void {

@@ -213,8 +213,12 @@ const omitted = ({ actor, n, time }: Entry): Entry => ({ actor, n, time, kind: '
  * What goes in one message each: mostly all of it. Of a record that is too large for one, each portion has the payloads of some
  * dots. ⚑ omitted: it names the others as omitted: the receiver concludes nothing about them, and gets them with the next.
  */
-const portionsOf = (records: readonly SentRecord[]): (readonly SentRecord[])[] =>
-  groupsOf(records, sizeOf).flatMap((group) => (group.length === 1 ? portionsOfOne(group[0] as SentRecord) : [group]));
+function portionsOf(records: readonly SentRecord[]): (readonly SentRecord[])[] {
+  if (records.reduce((sum, record) => sum + sizeOf(record), 0) <= PORTION_BYTES_MAX) return [records];
+  return groupsOf(records, sizeOf).flatMap((group) =>
+    group.length === 1 ? portionsOfOne(group[0] as SentRecord) : [group],
+  );
+}
 
 function portionsOfOne(record: SentRecord): (readonly SentRecord[])[] {
   const groups = groupsOf(record.entries, ({ body }) => body.length);

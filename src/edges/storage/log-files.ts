@@ -29,8 +29,11 @@ export interface LogFiles {
 
 const NAMES = ['log.0', 'log.1'] as const;
 
-/** To copy so much takes less time than to wake another thread, which may do more. */
-const AT_ONCE_BYTES_MAX = 256 * 1024;
+/**
+ * More is written by another thread. Up to here it takes a few milliseconds, a tenth of what it took to make; and the sync begins at once, where
+ * it would else wait for the next turn of the event loop.
+ */
+const AT_ONCE_BYTES_MAX = 4 * 2 ** 20;
 
 /** A file grows by as much as it has, within these. Not for frames that are as large: all their bytes would be written twice. */
 const ROOM_BYTES_MIN = 64 * 1024;

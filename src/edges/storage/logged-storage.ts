@@ -57,13 +57,16 @@ export interface LogPace {
 
 const PACE: LogPace = {
   directCommits: 8,
-  moveBytes: 8 * 2 ** 20,
+  moveBytes: 12 * 2 ** 20,
   fileBytesMax: 24 * 2 ** 20,
   sliceEntries: SLICE_ENTRIES,
   turnMs: TURN_MS,
   largeBytes: 4 * 2 ** 20,
   largeEntryBytes: 2 * 2 ** 10,
 };
+
+/** With a larger commit the log begins, however few there were: more will follow. */
+const DIRECT_BYTES_MAX = 64 * 1024;
 
 const KEYS_END: Key = '\u0100';
 
@@ -260,8 +263,8 @@ export class LoggedStorage implements Storage {
     this.#tree.refuseFull(TREE_RATIO * (this.#loggedBytes + bytes));
     if (this.#isLarge(group)) return this.#tree.write(entries.lent());
     if (this.#log !== undefined) return this.#log.append(entries.pack());
-    if (this.#commitCount++ < this.#pace.directCommits) return this.#tree.write(entries.lent());
-    return this.#begin(entries);
+    const isFew = this.#commitCount++ < this.#pace.directCommits && bytes <= DIRECT_BYTES_MAX;
+    return isFew ? this.#tree.write(entries.lent()) : this.#begin(entries);
   }
 
   /** The commit with which the log begins is in the tree itself: from it on the tree says that it lacks something. */
