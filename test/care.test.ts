@@ -91,7 +91,7 @@ describe('[VERIFY] a store', () => {
       for (const [key, path] of [...index.range('', '\u0100')]) if (path.includes('0k9\0')) index.delete(key);
     });
     // Another text: it makes sense, and only the sum knows better.
-    const forged = storage.get(keyOf('0k10\0')) as Buffer;
+    const forged = Buffer.from(storage.get(keyOf('0k10\0')) as Uint8Array);
     storage.put(keyOf('0k10\0'), Buffer.from(forged.toString('latin1').replace('value 10', 'VALUE 10'), 'latin1'));
     await storage.close();
 

@@ -65,8 +65,8 @@ const PACE: LogPace = {
   largeEntryBytes: 2 * 2 ** 10,
 };
 
-/** With a larger commit the log begins, however few there were: more will follow. */
-const DIRECT_BYTES_MAX = 64 * 1024;
+/** With more in a commit the log begins, however few commits there were. Not by bytes: a few large values would need twice their room. */
+const DIRECT_ENTRIES_MAX = 400;
 
 const KEYS_END: Key = '\u0100';
 
@@ -263,7 +263,7 @@ export class LoggedStorage implements Storage {
     this.#tree.refuseFull(TREE_RATIO * (this.#loggedBytes + bytes));
     if (this.#isLarge(group)) return this.#tree.write(entries.lent());
     if (this.#log !== undefined) return this.#log.append(entries.pack());
-    const isFew = this.#commitCount++ < this.#pace.directCommits && bytes <= DIRECT_BYTES_MAX;
+    const isFew = this.#commitCount++ < this.#pace.directCommits && entries.size <= DIRECT_ENTRIES_MAX;
     return isFew ? this.#tree.write(entries.lent()) : this.#begin(entries);
   }
 
