@@ -3,8 +3,8 @@
  *
  *     hash of the key ─▶ slots: hash and number ─▶ places, by number ─▶ the entries, packed (packed-entries.ts)
  *
- * A key that is written again keeps its number, and gets a new place at the end; the old one is waste until `pack`. Most keys are put, handed
- * over and forgotten without a range being asked for in between, so they are put in order only then (key-order.ts).
+ * A key that is written again keeps its number, and gets a new place at the end; the old one is waste until `pack`. Keys are put in order
+ * only as far as a range, `prepare` or the way to the tree needs it (key-order.ts).
  *
  * Always true: at most half of the slots are taken; a key is in the first one from that of its hash on which was free.
  */
