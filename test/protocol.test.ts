@@ -88,6 +88,7 @@ const messages: { readonly [K in Message['type']]: fc.Arbitrary<Extract<Message,
   }),
   presence: fc.record({ type: type('presence'), path: bytes(), author: bytes(8), number: count, body: bytes() }),
   arrived: fc.record({ type: type('arrived'), upTo: fc.nat() }),
+  linked: fc.record({ type: type('linked'), members: bytes(32) }),
   seat: fc.record({ type: type('seat'), shard, node: bytes(16), actor: bytes(8) }),
   'seat-left': fc.record({
     type: type('seat-left'),

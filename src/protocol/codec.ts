@@ -13,6 +13,7 @@ import { PATH_BYTES_MAX } from '../../crdts/path.ts';
 import { unreachable } from './unreachable.ts';
 import {
   type Hello,
+  LINKED_MAX,
   MESSAGE_BYTES_MAX,
   type Message,
   NAME_CHARS_MAX,
@@ -60,6 +61,7 @@ const CODES = {
   seat: 26,
   'seat-left': 27,
   arrived: 28,
+  linked: 29,
 } as const satisfies Record<Message['type'], number>;
 
 export const MESSAGE_TYPES = Object.keys(CODES) as readonly Message['type'][];
@@ -134,6 +136,8 @@ function itemsOf(m: Message): unknown[] {
       return [m.shard, m.node, m.actor];
     case 'seat-left':
       return [m.shard, m.node, m.actor, m.isFree];
+    case 'linked':
+      return [m.members];
     case 'beat':
       return m.suspects.length === 0 ? [m.wallMs, m.sent] : [m.wallMs, m.sent, m.suspects];
     case 'part':
@@ -356,6 +360,8 @@ function read(type: Message['type'], items: Items): Message {
         actor: items.bytes(8),
         isFree: items.flag(),
       };
+    case 'linked':
+      return { type, members: items.ids(LINKED_MAX) };
     case 'beat':
       return { type, wallMs: items.count(), sent: items.count(), suspects: items.ids(SUSPECTS_MAX) };
     case 'part':

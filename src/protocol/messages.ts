@@ -26,6 +26,8 @@ export const NAME_CHARS_MAX = 64;
 export const NODE_ID_BYTES = 16;
 /** Suspects in one heartbeat: 16 kB. With more, nobody is down for being suspected alone. */
 export const SUSPECTS_MAX = 1_000;
+/** Members that a node says it has links with. What those beyond write may come to it twice. */
+export const LINKED_MAX = 256;
 
 /** A trace's context, and the events of one write, which are few intervals: more is not kept for what may never come. */
 export const TRACE_CONTEXT_BYTES_MAX = 64;
@@ -260,6 +262,12 @@ export interface SeatLeft {
   readonly isFree: boolean;
 }
 
+/** The members that the sender hears, 16 bytes each: what others write has to be passed on to it. None: it hears all. */
+export interface Linked {
+  readonly type: 'linked';
+  readonly members: Uint8Array;
+}
+
 export interface Beat {
   readonly type: 'beat';
   readonly wallMs: number;
@@ -314,6 +322,7 @@ export type Message =
   | Presence
   | Seat
   | SeatLeft
+  | Linked
   | Beat
   | Part
   | PartAck

@@ -1,5 +1,5 @@
 /**
- * What a replica needs only as a member: it watches the other members, answers their reads, and removes what has expired in turn with them; of leaves it knows their rights and how far they are believed,
+ * What a replica needs only as a member: it watches the other members, answers their reads, passes on their writes, and removes what has expired in turn with them; of leaves it knows their rights and how far they are believed,
  * finds what they hold and what is gone of it, and keeps their seats. Whoever makes a replica hands it over. So a web page, which is always
  * a leaf, does not load it.
  */
@@ -9,6 +9,7 @@ import { Answers } from '../sync/answers.ts';
 import { packGone } from '../sync/gone.ts';
 import { LeafTrust } from '../sync/leaf-trust.ts';
 import { PathOrder } from '../sync/path-order.ts';
+import { SecondHop } from '../sync/second-hop.ts';
 import { ExpiryTurns } from './expiry-turns.ts';
 import { Seats } from './seats.ts';
 
@@ -20,6 +21,7 @@ export const memberParts = {
   LeafTrust,
   PathOrder,
   Seats,
+  SecondHop,
   packGone,
 } as const;
 

@@ -34,9 +34,11 @@ import { Dues } from '../sync/dues.ts';
 import { Ghosts } from '../sync/ghosts.ts';
 import { readClock } from '../sync/leaf-clocks.ts';
 import { type Backlog, decodeClock, encodeClock, Link } from '../sync/link.ts';
+import { tellLinked } from '../sync/linked.ts';
 import { Parts } from '../sync/parts.ts';
 import { Presence } from '../sync/presence.ts';
 import { type Intake, Receiver } from '../sync/receiver.ts';
+import type { SecondHop } from '../sync/second-hop.ts';
 import { Sender } from '../sync/sender.ts';
 import { SyncMark } from '../sync/sync-mark.ts';
 import { Traces } from '../sync/traces.ts';
@@ -76,8 +78,6 @@ const PACE: Pace = {
   scrubMs: 1_000,
 };
 
-const NO_BYTES = new Uint8Array(0);
-
 export class Replica implements ReplicaCore {
   readonly engine: Engine;
   readonly identity: Identity;
@@ -106,6 +106,8 @@ export class Replica implements ReplicaCore {
   readonly #roster: Roster;
   /** Those of leaves; null: no leaf ever comes here. */
   readonly #seats: Seats | null;
+  /** null: this is a leaf. */
+  readonly #secondHop: SecondHop | null;
   readonly #status: Status;
   readonly #verdicts: Verdicts;
   readonly #writing: Writing;
@@ -169,6 +171,7 @@ export class Replica implements ReplicaCore {
     this.#memberParts = memberParts;
     this.#ownSeat = options.role === 'leaf' ? new OwnSeat({ core: this.#core, isFleeting, hangUp }) : null;
     this.#seats = this.#ownSeat !== null || memberParts === null ? null : new memberParts.Seats(this.#core);
+    this.#secondHop = this.#ownSeat !== null || memberParts === null ? null : new memberParts.SecondHop(this.#core);
     this.#dues = new Dues(this.#core);
     this.#holding = new Holding({
       core: this.#core,
@@ -601,6 +604,8 @@ export class Replica implements ReplicaCore {
         if (!link.hasHeardAll(message.sent)) throw new HearsayError('MessageLost', 'a message was lost on this link');
         link.heardTime(message.wallMs, now);
         return this.#verdicts.heartbeat(link, message.suspects, now);
+      case 'linked':
+        return this.#secondHop?.told(link, message);
       case 'trace':
         checkIsMember(link);
         return peer.traces.expect(decodeClock(message.dots), message.context);
@@ -653,6 +658,7 @@ export class Replica implements ReplicaCore {
     this.#roster.told(link);
     this.#holding.caughtUp(link);
     this.#ownSeat?.caughtUp(link);
+    this.#secondHop?.caughtUp(link);
     this.#cluster.caughtUp(link);
   }
 
@@ -675,6 +681,8 @@ export class Replica implements ReplicaCore {
       for (const { sender } of others) if (this.#isRelayed(link, entries, sender)) sender.written(path);
       if (path.startsWith(SYSTEM)) this.#noticeActors(link);
     }
+    for (const { link: to, sender } of others)
+      for (const { path } of this.#secondHop?.passedOn(records, link, to) ?? []) sender.written(path);
     for (const context of this.#peers.get(link.id)?.traces.arrived(records) ?? [])
       this.#effects.push({ type: 'traced', node: link.info?.node ?? '', context });
     if (latest > 0 && !this.#writing.observe(latest)) this.#counts.count('timestamps too far ahead');
@@ -730,6 +738,7 @@ export class Replica implements ReplicaCore {
     const late = this.#parts.late(now.monoMs);
     if (late !== null) this.#meeting.hangUp(late, 'TooSlow', 'others wait for the end of a message in parts');
     this.#cluster.sweep();
+    tellLinked(this.#core, this.#verdicts.suspects);
     this.#expiry.sweep(now);
     this.engine.melt();
   }
@@ -745,7 +754,7 @@ export class Replica implements ReplicaCore {
     // Not before the hello has left: a heartbeat overtakes what waits for the disk.
     if (now.monoMs >= link.beatMs && link.bytesSent > 0) {
       link.beatMs = now.monoMs + heartbeatDelayMs(this.#core.detector, this.#core.random());
-      link.beat(now.wallMs, link.info?.role === 'member' ? this.#verdicts.suspects : NO_BYTES);
+      link.beat(now.wallMs, link.info?.role === 'member' ? this.#verdicts.suspects : []);
     }
     if (!link.isReady) return;
     this.#comparing.tick(link, now);

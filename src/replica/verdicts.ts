@@ -15,20 +15,12 @@
  * Beside it stands what status tells of each: bytes, and when the two were equal last. All of it is kept for members of the
  * table alone, so it is bounded by them.
  */
-import {
-  type Effect,
-  type LinkStatus,
-  type Now,
-  type PeerReport,
-  type SyncState,
-  hex,
-  unhex,
-} from '../protocol/terms.ts';
+import { type Effect, type LinkStatus, type Now, type PeerReport, type SyncState } from '../protocol/terms.ts';
 import type { Core } from '../sync/core.ts';
 import { dotCountOf } from '../../crdts/clock.ts';
 import type { Link } from '../sync/link.ts';
 import type { PeerClock } from '../sync/peer-clock.ts';
-import { NODE_ID_BYTES, SUSPECTS_MAX } from '../protocol/messages.ts';
+import { readIds } from '../protocol/ids.ts';
 import type { DetectorOptions, FailureDetector } from '../cluster/detector.ts';
 import type { MemberParts } from './member-parts.ts';
 
@@ -208,9 +200,9 @@ export class Verdicts {
     return now.monoMs - link.heardMs > SILENT_HEARTBEATS * 1_000 * this.#parts.options.heartbeatS;
   }
 
-  /** What heartbeats tell of suspects: ids, one behind the other. */
-  get suspects(): Uint8Array {
-    return writeIds(this.#detector?.suspects() ?? []);
+  /** Who is suspect, or down. */
+  get suspects(): readonly string[] {
+    return this.#detector?.suspects() ?? [];
   }
 
   // ---------------------------------------------------------------- looking in
@@ -251,17 +243,4 @@ export class Verdicts {
     }
     return 'in sync';
   }
-}
-
-function writeIds(nodes: readonly string[]): Uint8Array {
-  const some = nodes.slice(0, SUSPECTS_MAX);
-  const bytes = new Uint8Array(NODE_ID_BYTES * some.length);
-  some.forEach((node, i) => bytes.set(unhex(node), NODE_ID_BYTES * i));
-  return bytes;
-}
-
-function readIds(bytes: Uint8Array): ReadonlySet<string> {
-  const nodes = new Set<string>();
-  for (let at = 0; at < bytes.length; at += NODE_ID_BYTES) nodes.add(hex(bytes.subarray(at, at + NODE_ID_BYTES)));
-  return nodes;
 }

@@ -16,7 +16,8 @@ import { HearsayError } from '../../crdts/error.ts';
 import { endOfPrefix, keyRange, type Path } from '../../crdts/path.ts';
 import type { LeafRights, Proven } from '../cluster/grants.ts';
 import { encodeMessage } from '../protocol/codec.ts';
-import { FRAME_BYTES_MAX, type Message, WINDOW_BYTES_MAX } from '../protocol/messages.ts';
+import { writeIds } from '../protocol/ids.ts';
+import { FRAME_BYTES_MAX, type Message, SUSPECTS_MAX, WINDOW_BYTES_MAX } from '../protocol/messages.ts';
 import type { ClusterWord } from '../cluster/identity.ts';
 import { PeerClock } from './peer-clock.ts';
 
@@ -109,6 +110,8 @@ export class Link {
   /** Dots that I have learned and not told this peer, nor had from it. */
   readonly untold = new Clock();
   readonly untoldFloors = new Clock();
+  /** What it was told last of whom I hear (linked.ts). */
+  toldLinked = '';
 
   /** What the peer has proven before its hello; null: nothing was asked for. */
   readonly proven: Proven | null;
@@ -359,7 +362,8 @@ export class Link {
   }
 
   /** A heartbeat: overtakes what waits, and tells how much was sent before it. */
-  beat(wallMs: number, suspects: Uint8Array): void {
+  beat(wallMs: number, suspected: readonly string[]): void {
+    const suspects = writeIds(suspected, SUSPECTS_MAX);
     this.sayNow({ type: 'beat', wallMs: Math.max(0, Math.floor(wallMs)), sent: this.#sent, suspects });
   }
 

@@ -1,13 +1,14 @@
 /**
- * Whose events come to a peer by way of this replica alone: members that cannot reach each other have somebody between them.
+ * Whose events come to a peer by way of this replica alone, where second-hop.ts cannot tell: further from the writer, by way of a leaf, among older builds.
  *
- *     A ── me ── C      A's events are C's as soon as they are mine, and not a round later
+ *     A ── B ── me ── C      A's events are C's as soon as they are mine, and not a round later
  *
- * Nobody says who is connected with whom, so it is found out. Once the two sides of a link have been equal, a round that has to bring events of others,
+ * It is found out. Once the two sides of a link have been equal, a round that has to bring events of others,
  * after these have had their while, says that they do not get there. Then they are pushed at once. And when the peer tells that it has one which is
  * still under way from here, it got that from elsewhere: then they are left to others again, as in a full mesh.
  *
  * Without it a write takes a round's delay for each member between two others.
+ * Weakness: the write by which it is found out does, and so may all where two ways are equally fast.
  */
 import type { Clock } from '../../crdts/clock.ts';
 import type { Actor } from '../../crdts/dot.ts';

@@ -233,6 +233,7 @@ function someMessages(): { name: string; number: number; message: Message }[] {
     ['alive-range', { type: 'alive-range', shard, start, end, scope: told, held: dots, seen: none }],
     ['presence', { type: 'presence', path: bytes(9), author: bytes(8), number: 7, body: bytes(20) }],
     ['arrived', { type: 'arrived', upTo: 12 }],
+    ['linked', { type: 'linked', members: bytes(32) }],
     ['seat', { type: 'seat', shard, node: bytes(16), actor: bytes(8) }],
     ['seat, a question', { type: 'seat', shard, node: bytes(16), actor: none }],
     ['seat-left', { type: 'seat-left', shard, node: bytes(16), actor: bytes(8), isFree: true }],
@@ -247,7 +248,7 @@ function someMessages(): { name: string; number: number; message: Message }[] {
   return messages.map(([name, message], i) => ({ name, number: OVERTAKING.has(message.type) ? 0 : i + 1, message }));
 }
 
-const OVERTAKING: ReadonlySet<Message['type']> = new Set(['arrived', 'beat', 'part', 'part-ack', 'bye']);
+const OVERTAKING: ReadonlySet<Message['type']> = new Set(['arrived', 'linked', 'beat', 'part', 'part-ack', 'bye']);
 
 const messageFixtures = (): MessageFixture[] =>
   someMessages().map(({ name, number, message }) => ({
