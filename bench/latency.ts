@@ -42,10 +42,12 @@ export const latency: Group = { name: 'latency', run };
 
 async function* run({ isQuick, rounds }: Effort): AsyncGenerator<Row> {
   const count = isQuick ? 200 : 1_000;
-  const { relaxed, relayed, strict, echo, disk, commit } = await inTurns(rounds, {
+  const { relaxed, relayed, twoWays, leaf, strict, echo, disk, commit } = await inTurns(rounds, {
     echo: () => echoes(count),
     relaxed: () => visible('relaxed', count),
-    relayed: () => relayedTo('relaxed', count),
+    relayed: () => relayedTo(1, 'member', count),
+    twoWays: () => relayedTo(2, 'member', count),
+    leaf: () => relayedTo(1, 'leaf', count),
     strict: () => visible('strict', count),
     disk: () => withDirectory((dir) => inChild(LATENCY, syncs, dir, count)),
     commit: () => withDirectory((dir) => inChild(LATENCY, commits, dir, count)),
@@ -63,11 +65,14 @@ async function* run({ isQuick, rounds }: Effort): AsyncGenerator<Row> {
     reference: { name: '3 echoes, 1 fdatasync', value: 3 * echoUs + diskUs },
     limit: { atMost: 1 },
   };
-  yield {
-    ...row('visible on a node that only a third one can reach, relaxed, p50', relayed['p50']),
+  const twoHops = (where: string, { p50 }: Figures): Row => ({
+    ...row(`visible on ${where}, relaxed, p50`, p50),
     reference: { name: 'one hop', value: relaxed['p50'] ?? Number.NaN },
     limit: { atMost: 3 },
-  };
+  });
+  yield twoHops('a node that only a third one can reach', relayed);
+  yield twoHops('a node that two others can reach', twoWays);
+  yield twoHops('a leaf of another node', leaf);
   yield row('visible on the other node, relaxed, p99', relaxed['p99']);
   yield row('visible on the other node, strict, p99', strict['p99']);
   yield row('told by watch on the other node, relaxed, p50', relaxed['told']);
@@ -104,21 +109,27 @@ export function visible(durability: Durability, count: number): Promise<Figures>
   });
 }
 
-/** Neither can connect to the other: what the one writes comes by way of a node between them. */
-function relayedTo(durability: Durability, count: number): Promise<Figures> {
+/** Neither can connect to the other: what the one writes comes by way of `wayCount` nodes, each connected with both. `role`: the observer's. */
+function relayedTo(wayCount: number, role: 'member' | 'leaf', count: number): Promise<Figures> {
   return withDirectory(async (dir) => {
-    const [writer, between, observer] = [new Child(LATENCY), new Child(LATENCY), new Child(LATENCY)];
+    const [writer, observer] = [new Child(LATENCY), new Child(LATENCY)];
+    const between = Array.from({ length: wayCount }, () => new Child(LATENCY));
     try {
-      const address = await between.call(start, { dir: `${dir}/between`, durability });
-      await writer.call(startHidden, { dir: `${dir}/writer`, durability, join: [address] });
-      await observer.call(startHidden, { dir: `${dir}/observer`, durability, join: [address] });
+      const join: string[] = [];
+      const durability = 'relaxed';
+      for (const [i, child] of between.entries()) {
+        join.push(await child.call(start, { dir: `${dir}/between${i}`, durability, join }));
+        if (i > 0) await child.call(synced);
+      }
+      await writer.call(startHidden, { dir: `${dir}/writer`, durability, join });
+      await observer.call(startHidden, { dir: `${dir}/observer`, durability, join, role });
       for (const child of [writer, observer]) await child.call(synced);
       const keys = randomKeys(WARM_UP + count, USUAL);
       await observer.call(observe, keys);
       await writer.call(writePaced, keys);
       return await observer.call(observed);
     } finally {
-      await Promise.all([writer.end(), between.end(), observer.end()]);
+      await Promise.all([writer, ...between, observer].map((child) => child.end()));
     }
   });
 }
