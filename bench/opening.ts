@@ -1,5 +1,7 @@
 /** Opening a store up to the first read, by how much is in it. What is read was written a moment ago, so it is in memory. */
-import { open } from '../src/index.ts';
+import { statSync } from 'node:fs';
+import { openLmdb } from '../src/edges/storage/lmdb.ts';
+import { open, type Store } from '../src/index.ts';
 import { USUAL } from './data.ts';
 import { type Effort, type Figures, type Group, inChild, inTurns, type Row, withDirectory } from './harness.ts';
 import { fill, fillNew, load, PEER, startHidden } from './peer.ts';
@@ -31,14 +33,44 @@ async function* run({ isQuick, rounds }: Effort): AsyncGenerator<Row> {
     ];
     return [row, ...rowsOf(few, times.small), ...rowsOf(many, times.large)];
   });
-  const { killed } = await inTurns(rounds, { killed: () => withDirectory((dir) => openKilled(dir, many / 5)) });
-  const name = `opening after a kill, behind ${many / 5} writes at full speed`;
-  yield { name, unit: 'ms', ours: killed['ms'] ?? Number.NaN, limit: { atMost: 1_000 } };
+  yield* killedRows(`behind ${many / 5} writes at full speed`, rounds, (dir) =>
+    inChild(OPENING, fillAndStay, dir, many / 5),
+  );
+  if (!isQuick) yield* killedRows('both files of the log full', rounds, (dir) => inChild(OPENING, fillLog, dir));
 }
 
-async function openKilled(dir: string, count: number): Promise<Figures> {
-  const key = await inChild(OPENING, fillAndStay, dir, count);
-  return inChild(OPENING, openAndRead, dir, key);
+/** `leave`: makes the directory of a node that was killed, and returns one of its keys. */
+async function* killedRows(
+  label: string,
+  rounds: number,
+  leave: (dir: string) => Promise<string>,
+): AsyncGenerator<Row> {
+  const { killed } = await inTurns(rounds, {
+    killed: () => withDirectory(async (dir) => inChild(OPENING, readAndWrite, dir, await leave(dir))),
+  });
+  const { readMs = Number.NaN, writtenMs = Number.NaN, logBytes = Number.NaN } = killed;
+  const name = `opening after a kill, ${label}`;
+  yield { name, unit: 'ms', ours: readMs, limit: { atMost: 1_000 } };
+  yield { name: `${name}, and a write`, unit: 'ms', ours: writtenMs, limit: { atMost: 1_000 } };
+  yield { name: `log after a kill, ${label}`, unit: 'MiB', ours: logBytes / 2 ** 20, limit: { atMost: 64 } };
+}
+
+/** As `fillAndStay`, before a tree that takes next to nothing: so many records of this size fill the log by bytes and by entries. */
+export async function fillLog(dir: string): Promise<string> {
+  const logPace = { moveBytes: Number.POSITIVE_INFINITY, fileEntriesMax: 400_000, sliceEntries: 1, turnMs: 0 };
+  await startHidden({ storage: await openLmdb({ dir }, { logPace }) });
+  return (await fill(365_000, { keyBytes: 16, valueBytes: 54 })).at(-1) ?? '';
+}
+
+/** In a child. */
+export async function readAndWrite(dir: string, key: string): Promise<Figures> {
+  await load();
+  const logBytes = statSync(`${dir}/log.0`).size + statSync(`${dir}/log.1`).size;
+  const beginMs = performance.now();
+  const store = await openToRead(dir, key);
+  const readMs = performance.now() - beginMs;
+  await store.register(key).set(1);
+  return { readMs, writtenMs: performance.now() - beginMs, logBytes };
 }
 
 /** In a child, which is killed when it has answered. Returns the last key. */
@@ -55,10 +87,14 @@ export async function openAndRead(dir: string, key: string): Promise<Figures> {
 
 async function openingMs(dir: string, key: string): Promise<number> {
   const beginMs = performance.now();
-  const store = await open({ dir });
-  const value = store.register(key).get();
+  const store = await openToRead(dir, key);
   const ms = performance.now() - beginMs;
-  if (value === undefined) throw new Error('the record that was written is not there');
   await store.close();
   return ms;
+}
+
+async function openToRead(dir: string, key: string): Promise<Store> {
+  const store = await open({ dir });
+  if (store.register(key).get() === undefined) throw new Error('the record that was written is not there');
+  return store;
 }

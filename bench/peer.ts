@@ -3,7 +3,7 @@ import { EventEmitter } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { setTimeout } from 'node:timers/promises';
 import { WebSocket } from 'ws';
-import { type Durability, open, type Pace, type Store } from '../src/index.ts';
+import { type Durability, open, type OpenOptions, type Pace, type Store } from '../src/index.ts';
 import type { Level } from '../src/quorum/levels.ts';
 import { outstanding, randomKeys, randomValues, type Shape } from './data.ts';
 
@@ -48,7 +48,7 @@ export async function start({ serve, ...options }: PeerOptions): Promise<string>
 }
 
 /** Where nobody can connect to it. */
-export async function startHidden(options: PeerOptions): Promise<void> {
+export async function startHidden(options: OpenOptions): Promise<void> {
   opened = await open(options);
 }
 

@@ -10,9 +10,10 @@ import { compactLmdb } from '../src/edges/storage/compact.ts';
 import type { Storage } from '../src/edges/storage/contract.ts';
 import { DamagedStorage } from '../src/edges/storage/damaged.ts';
 import { openLmdb } from '../src/edges/storage/lmdb.ts';
-import { LoggedStorage } from '../src/edges/storage/logged-storage.ts';
+import { type LogPace, LoggedStorage } from '../src/edges/storage/logged-storage.ts';
 import { snapshotOf } from '../src/edges/storage/looked-into.ts';
-import { recover } from '../src/edges/storage/recovery.ts';
+import { recover, takeOver } from '../src/edges/storage/recovery.ts';
+import type { Tree } from '../src/edges/storage/tree.ts';
 import { Random } from '../src/testing/random.ts';
 import { listed, text } from './storage.contract.ts';
 import { runs } from './support/effort.ts';
@@ -74,6 +75,7 @@ const paceOf = (random: Random) => ({
   directCommits: random.int(3),
   moveBytes: random.pick([1, 100, 1_000]),
   fileBytesMax: random.pick([100, 1_000, 5_000]),
+  fileEntriesMax: random.pick([8, 1_000, 1_000]),
   sliceEntries: random.pick([1, 2, 5]),
   turnMs: 0,
   largeBytes: random.pick([0, 200, Infinity]),
@@ -81,8 +83,10 @@ const paceOf = (random: Random) => ({
 });
 
 async function openOn(disk: TornDisk, isRelaxed: boolean, random: Random): Promise<Storage> {
-  await recover('/data', disk.tree, disk.files, 2);
+  // As before a store is compacted.
+  if (random.int(4) === 0) await recover('/data', disk.tree, disk.files, 2);
   return new LoggedStorage(disk.tree, disk.files, {
+    left: await takeOver('/data', disk.tree, disk.files),
     dir: '/data',
     isRelaxed,
     afterClose: async () => {},
@@ -153,6 +157,47 @@ describe('[log-first] a log before the tree', () => {
       expect(Math.min(...ENDS.map((end) => ended.get(`${end}: StorageFailed`) ?? 0))).toBeGreaterThan(runs(400) / 10);
     });
   }
+});
+
+describe('a tree that cannot follow', () => {
+  const nextTurn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
+
+  /** Commits a key at a time, while no move ends, until one has to wait. Then it is killed. */
+  async function fillLog(
+    platter: Platter,
+    pace: Partial<LogPace>,
+  ): Promise<{ platter: Platter; found: number; written: number }> {
+    const disk = new TornDisk(platter, new Random(1), 'kill', -1);
+    const tree: Tree = {
+      ...disk.tree,
+      write: (entries, note) => (note?.has === 0 ? disk.tree.write(entries, note) : new Promise(() => {})),
+    };
+    const left = await takeOver('/data', tree, disk.files);
+    const settings = { dir: '/data', isRelaxed: false, afterClose: async () => {}, left };
+    const storage = new LoggedStorage(tree, disk.files, { ...settings, pace: { directCommits: 0, ...pace } });
+    const found = listed(storage).length;
+    let written = 0;
+    for (; written < 1_000; written++) {
+      storage.put(`key${found + written}`, Buffer.alloc(10));
+      if (!(await Promise.race([storage.commit().then(() => true), nextTurn()]))) break;
+    }
+    return { platter: disk.platter(), found, written };
+  }
+
+  test('holds writers up after so many entries, however small they are', async () => {
+    // The one with which the log begins, half a file that is being moved, and a full one.
+    expect((await fillLog(EMPTY, { fileEntriesMax: 100 })).written).toBe(1 + 50 + 100);
+  });
+
+  test('keeps nobody from reading and writing after a kill with a full log, which stays bounded through further ones', async () => {
+    const pace = { fileBytesMax: 3_000 };
+    const first = await fillLog(EMPTY, pace);
+    const second = await fillLog(first.platter, pace);
+    expect(second.found).toBe(first.written);
+    expect(second.written).toBeGreaterThan(10);
+    const third = await fillLog(second.platter, pace);
+    expect(third).toMatchObject({ found: first.written + second.written, written: 0 });
+  });
 });
 
 /** Bytes of a file as they are read from the front while somebody writes: the rest is from later. */
@@ -282,6 +327,19 @@ describe('a directory with a log', () => {
       await (await openLmdb({ dir: copy })).close();
       expect(await look(copy), `${at}`).toEqual(at < end ? all.slice(0, -1) : all);
     }
+  });
+
+  test('[log-first] has nothing of a torn frame once a writer goes on with it', async () => {
+    const dir = await left();
+    const file = join(dir, 'log.0');
+    const log = readFileSync(file);
+    const begin = log.indexOf('value 18') + 'value 18'.length;
+    // The next frame will begin with these very bytes.
+    writeFileSync(file, log.fill(0, begin, begin + 8));
+    const storage = await openLmdb({ dir });
+    later(() => storage.close());
+    expect(listed(storage)).toEqual(all.slice(0, -1));
+    expect(readFileSync(file).includes('value 19')).toBe(false);
   });
 
   test('whose log is damaged before its end is refused, byte for byte untouched, and a salvage keeps the rest', async () => {

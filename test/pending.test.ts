@@ -5,7 +5,6 @@ import { hashOfKey } from '../src/edges/storage/key-hash.ts';
 import { KeyOrder } from '../src/edges/storage/key-order.ts';
 import { openLmdb } from '../src/edges/storage/lmdb.ts';
 import { type Entry, TOMBSTONE } from '../src/edges/storage/overlay.ts';
-import { unpacked } from '../src/edges/storage/packed-entries.ts';
 import { Pending } from '../src/edges/storage/pending.ts';
 import { Random } from '../src/testing/random.ts';
 import { runs } from './support/effort.ts';
@@ -62,8 +61,14 @@ describe('a layer', () => {
           );
         },
         () => {
-          const packed = linesOf(unpacked(Buffer.from(layer.pack())));
-          expect(packed.sort(), `seed ${seed}`).toEqual(linesOf(map.range('', KEYS_END)).sort());
+          const read = new Pending();
+          read.putPacked(layer.pack());
+          const all = [...map.range('', KEYS_END)];
+          expect([read.size, read.pack().length], `seed ${seed}`).toEqual([all.length, layer.bytes]);
+          expect(
+            all.map(([key]) => textOf(read.get(key))),
+            `seed ${seed}`,
+          ).toEqual(all.map(([, value]) => textOf(value)));
         },
       ];
       for (let use = 0; use < 2; use++) {

@@ -74,6 +74,12 @@ export class TornDisk {
       files[turn] = written(files[turn], Buffer.concat(parts), at);
       return this.#random.int(2) === 0 ? undefined : this.#later();
     },
+    cut: async (turn, bytes) => {
+      this.#call();
+      const files = this.#files as [Buffer, Buffer];
+      files[turn] = files[turn].subarray(0, bytes);
+      await this.#later();
+    },
     sync: async (turn) => {
       this.#call();
       const bytes = Buffer.from((this.#files as [Buffer, Buffer])[turn]);

@@ -13,13 +13,22 @@ let lastHash = 0;
 export function hashOfKey(key: Key): number {
   if (key === lastKey) return lastHash;
   let hash = SEED;
-  for (let i = 0; i < key.length; i++) {
-    hash = Math.imul(hash + key.charCodeAt(i), 0x2c1b3c6d);
-    hash ^= hash >>> 15;
-  }
+  for (let i = 0; i < key.length; i++) hash = withByte(hash, key.charCodeAt(i));
   lastKey = key;
   lastHash = mixed(hash);
   return lastHash;
+}
+
+/** The same of a key that lies in `bytes`. */
+export function hashOfKeyIn(bytes: Uint8Array, from: number, to: number): number {
+  let hash = SEED;
+  for (let i = from; i < to; i++) hash = withByte(hash, bytes[i] as number);
+  return mixed(hash);
+}
+
+function withByte(hash: number, byte: number): number {
+  const product = Math.imul(hash + byte, 0x2c1b3c6d);
+  return product ^ (product >>> 15);
 }
 
 /** Other bits, each of which depends on all of these. */

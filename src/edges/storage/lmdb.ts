@@ -48,7 +48,7 @@ import { type LogPace, LoggedStorage } from './logged-storage.ts';
 import { LookedInto } from './looked-into.ts';
 import { LookingAhead } from './looking-ahead.ts';
 import { makeOwned } from './owner.ts';
-import { noteOf, recover } from './recovery.ts';
+import { type LeftLog, noteOf, recover, takeOver } from './recovery.ts';
 import { enter, isOpenHere } from './environments.ts';
 import { extentOf, isKnown } from './page-check.ts';
 import { isSound, isSoundMeanwhile } from './soundness.ts';
@@ -163,10 +163,12 @@ async function openLogged(
   const { dir, durability = 'strict' } = options;
   const tree = (await openTree(lmdb, options, platform, lock)) as LmdbTree;
   const files = new LogFilesOfDirectory(dir);
+  let left: LeftLog | undefined;
   try {
-    await recover(dir, tree, files);
+    left = await takeOver(dir, tree, files);
     if (tree.isDamaged) throw pageDamaged(dir);
   } catch (error) {
+    await files.close();
     await tree.close();
     throw error;
   }
@@ -176,6 +178,7 @@ async function openLogged(
   return new LoggedStorage(tree, files, {
     dir,
     isRelaxed: durability === 'relaxed',
+    left,
     pace: platform.logPace,
     afterClose: async (isWhole) => {
       await (isWhole ? noteLeft(dir, join(dir, DATA_FILE)) : forgetLeft(dir));

@@ -18,6 +18,8 @@ export interface LogFiles {
   open(): Promise<void>;
   /** The parts one behind the other. undefined: they are written already. */
   write(turn: Turn, parts: readonly Uint8Array[], at: number): Promise<void> | undefined;
+  /** Leaves so many bytes of it. */
+  cut(turn: Turn, bytes: number): Promise<void>;
   /** Resolves once all that was written to it is on the disk. */
   sync(turn: Turn): Promise<void>;
   /** Both as they are now, also while they are written; null: one is not there. Throws `FileUnreadable`. */
@@ -88,6 +90,12 @@ export class LogFilesOfDirectory implements LogFiles {
     } catch {
       // The frame is there. Whether there is room for the next one, that will tell.
     }
+  }
+
+  async cut(turn: Turn, bytes: number): Promise<void> {
+    const file = this.#files[turn] as LogFile;
+    await file.handle.truncate(bytes);
+    file.bytes = bytes;
   }
 
   sync(turn: Turn): Promise<void> {

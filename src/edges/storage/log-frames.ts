@@ -4,8 +4,8 @@
  *     run  number  synced  length  checksum │ entries (packed-entries.ts)
  *     8    8       8       4       4        │
  *
- * A *run* begins with a writer's first frame, and ends once the tree (LMDB) has all of them. Frames of another run are waste: files are written
- * over. `number` counts from 1 in each.
+ * A *run* begins with a writer's first frame, and ends once the tree (LMDB) has all of them; after a crash the next writer goes on with it.
+ * Frames of another run are waste: files are written over. `number` counts from 1 in each.
  * `synced` is the last frame that was known to be on the disk when this one was written. So a frame that is missing was never
  * promised to anybody, unless a good one says that it had been on the disk: then the disk has lost it.
  *
@@ -14,7 +14,6 @@
  */
 import { crc32 } from 'node:zlib';
 import { Reader, refuseUnless, Writer } from '../../../crdts/bytes.ts';
-import { unpacked } from './packed-entries.ts';
 import { Pending } from './pending.ts';
 
 /** Eight random bytes, as a byte string. No value holds them but by a chance that need not be counted with. */
@@ -88,35 +87,32 @@ export interface Logged {
   readonly last: number;
   /** A frame that was on the disk, and is not whole any more; null: none. With one, `entries` has also what is behind it. */
   readonly lost: number | null;
+  /** Of each file: the last of those frames that is in it, and where that ends. Both 0: none is. */
+  readonly ends: readonly Pick<Frame, 'number' | 'end'>[];
+  /** Whole frames are left out, because one before them is not there. */
+  readonly hasGap: boolean;
 }
 
 /** `files`: the bytes of each file of the log, in any order. A frame that was never promised to anybody ends it, and is left out. */
 export function readLogged({ run, has, begun }: LogNote, files: readonly Buffer[]): Logged {
-  const frames = new Map<number, Frame>();
-  let promised = begun;
-  for (const file of files) {
-    for (const frame of framesOf(file, run)) {
-      promised = Math.max(promised, frame.synced);
-      if (frame.number > has) frames.set(frame.number, frame);
-    }
-  }
+  const found = files.map((file) => [...framesOf(file, run)]);
+  const promised = found.flat().reduce((most, { synced }) => Math.max(most, synced), begun);
+  const frames = found
+    .flat()
+    .filter(({ number }) => number > has)
+    .sort((left, right) => left.number - right.number);
+  const unbroken = frames.reduce((last, { number }) => (number === last + 1 ? number : last), has);
+  const lost = unbroken < promised ? unbroken + 1 : null;
+  const highest = frames.at(-1)?.number ?? has;
+  const last = lost === null ? unbroken : highest;
+  const isTaken = ({ number }: Frame): boolean => number > has && number <= last;
   const entries = new Pending();
-  let last = has;
-  for (let next = frames.get(last + 1); next !== undefined; next = frames.get(last + 1)) {
-    putEntries(next.entries, entries);
-    last++;
-  }
-  if (last >= promised) return { entries, last, lost: null };
-  const lost = last + 1;
-  for (const number of [...frames.keys()].filter((frame) => frame > last).toSorted((a, b) => a - b)) {
-    putEntries((frames.get(number) as Frame).entries, entries);
-    last = number;
-  }
-  return { entries, last, lost };
-}
-
-function putEntries(bytes: Buffer, into: Pending): void {
-  for (const [key, value] of unpacked(bytes)) into.put(key, value);
+  for (const frame of frames.filter(isTaken)) entries.putPacked(frame.entries);
+  const ends = found.map((ofFile) => {
+    const { number = 0, end = 0 } = ofFile.findLast(isTaken) ?? {};
+    return { number, end };
+  });
+  return { entries, last, lost, ends, hasGap: last < highest };
 }
 
 const NOTE_VERSION = 1;

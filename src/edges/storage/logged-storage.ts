@@ -7,7 +7,7 @@
  *
  * Commits made while a frame is being written gather in `queued` and share the next one: one sync and one promise for all of them. All before the
  * tree is in memory, and bounded: what is not durable (`pendingBytes`) by those who await their commits or watch that number; what is logged by
- * `fileBytesMax`. Beyond it commits wait for the move that is under way, so that a disk which cannot follow sets the pace.
+ * `fileBytesMax` and `fileEntriesMax`. Beyond them commits wait for the move that is under way, so that a disk which cannot follow sets the pace.
  *
  * Always true: an entry in a newer part hides those in older parts, deletions too. ⚑ log-first: the log has on the disk whatever is
  * moved into the tree, and is written over only once the tree has it on the disk.
@@ -25,6 +25,7 @@ import { moveInto, SLICE_ENTRIES, TURN_MS } from './moving.ts';
 import { NewRows } from './new-rows.ts';
 import { type Entry, TOMBSTONE } from './overlay.ts';
 import { Pending } from './pending.ts';
+import type { LeftLog } from './recovery.ts';
 import { storageClosed } from './refusals.ts';
 import { SpareLayers } from './spare-layers.ts';
 import { commitFailure } from './storage-errors.ts';
@@ -37,6 +38,8 @@ export interface LoggedSettings {
   readonly isRelaxed: boolean;
   /** Runs once, after all is closed. `isWhole`: nothing has failed. */
   readonly afterClose: (isWhole: boolean) => Promise<void>;
+  /** What the tree lacks of the last writer's log. */
+  readonly left?: LeftLog | undefined;
   readonly pace?: Partial<LogPace> | undefined;
 }
 
@@ -47,6 +50,8 @@ export interface LogPace {
   readonly moveBytes: number;
   /** Bytes in a file of the log beyond which commits wait for the move of the other one. Both are read at the next start, if this process is killed. */
   readonly fileBytesMax: number;
+  /** The same in entries, of which half are moved at once: small ones take more time and memory than their bytes say. */
+  readonly fileEntriesMax: number;
   readonly sliceEntries: number;
   /** What a move takes of a turn of the event loop. */
   readonly turnMs: number;
@@ -59,6 +64,7 @@ const PACE: LogPace = {
   directCommits: 8,
   moveBytes: 12 * 2 ** 20,
   fileBytesMax: 24 * 2 ** 20,
+  fileEntriesMax: 200_000,
   sliceEntries: SLICE_ENTRIES,
   turnMs: TURN_MS,
   largeBytes: 4 * 2 ** 20,
@@ -67,6 +73,9 @@ const PACE: LogPace = {
 
 /** With more in a commit the log begins, however few commits there were. Not by bytes: a few large values would need twice their room. */
 const DIRECT_ENTRIES_MAX = 400;
+
+/** While what was left is moved, its file may be so many times as full: else the first commit after a crash could wait for all of it. */
+const LEFT_RATIO = 4 / 3;
 
 const KEYS_END: Key = '\u0100';
 
@@ -93,7 +102,7 @@ export class LoggedStorage implements Storage {
   readonly isCopying = true;
   readonly #tree: Tree;
   readonly #files: LogFiles;
-  readonly #settings: LoggedSettings;
+  readonly #settings: Omit<LoggedSettings, 'left'>;
   readonly #pace: LogPace;
   #open = new Pending();
   #openBytes = 0;
@@ -104,6 +113,7 @@ export class LoggedStorage implements Storage {
   /** Durable and not in the tree, the newest last. Only the newest one changes; snapshots have the others. */
   #logged: Pending[] = [];
   #loggedBytes = 0;
+  #loggedCount = 0;
   /** Written to the tree at this moment. */
   #moving: readonly Pending[] = [];
   #move: Promise<void> | undefined;
@@ -113,6 +123,8 @@ export class LoggedStorage implements Storage {
   #log: WriteLog | undefined;
   /** The tree has this frame, and all before it. */
   #has = 0;
+  /** The last frame that the writer before has left. */
+  #leftLast = 0;
   #commitCount = 0;
   #failure: HearsayError | undefined;
   #closing: Promise<void> | undefined;
@@ -123,8 +135,8 @@ export class LoggedStorage implements Storage {
   /** undefined: there were records when the store was opened, or too many came since. */
   #new: NewRows | undefined;
 
-  /** Takes over the tree, which has all that was ever in the log. */
-  constructor(tree: Tree, files: LogFiles, settings: LoggedSettings) {
+  /** Takes over the tree and the files, as `takeOver` has left them. */
+  constructor(tree: Tree, files: LogFiles, { left, ...settings }: LoggedSettings) {
     this.#tree = tree;
     this.#files = files;
     this.#settings = settings;
@@ -134,7 +146,17 @@ export class LoggedStorage implements Storage {
       this.#fail(error);
       this.#tellDamage(error);
     };
-    if (isEmpty(tree)) this.#new = new NewRows();
+    if (left !== undefined) this.#goOnWith(left);
+    else if (isEmpty(tree)) this.#new = new NewRows();
+  }
+
+  /** ⚑ log-first: in the same file, since the tree may lack frames of both. */
+  #goOnWith(left: LeftLog): void {
+    this.#log = new WriteLog(this.#files, this.#settings.isRelaxed, left);
+    this.#has = left.has;
+    this.#leftLast = left.last;
+    this.#logged = [left.entries];
+    this.#beginMove(this.#log, Promise.resolve(left.last), false);
   }
 
   /** A key that is written twice before it is durable counts twice. */
@@ -231,11 +253,10 @@ export class LoggedStorage implements Storage {
   #writeNext(): void {
     const group = this.#queued;
     if (group === undefined || this.#writing !== undefined) return;
-    const fileBytes = this.#log?.bytes ?? 0;
     const isLarge = this.#isLarge(group);
     // What was logged before it comes first.
     if (isLarge && !this.#isInTree) return void this.#turn();
-    if (!isLarge && fileBytes > 0 && fileBytes + group.bytes > this.#pace.fileBytesMax && !this.#turn()) return;
+    if (!isLarge && !this.#hasRoomFor(group) && !this.#turn()) return;
     this.#queued = undefined;
     this.#writing = group;
     try {
@@ -245,6 +266,14 @@ export class LoggedStorage implements Storage {
     } catch (error) {
       this.#failed(error);
     }
+  }
+
+  /** In the file that is written. An empty one takes any. */
+  #hasRoomFor({ entries, bytes }: Group): boolean {
+    const { fileBytesMax, fileEntriesMax } = this.#pace;
+    const fileBytes = this.#log?.bytes ?? 0;
+    const bytesMax = this.#has < this.#leftLast ? LEFT_RATIO * fileBytesMax : fileBytesMax;
+    return fileBytes === 0 || (fileBytes + bytes <= bytesMax && this.#loggedCount + entries.size <= fileEntriesMax);
   }
 
   /** With `relaxed` nobody waits for the disk, and the tree would have him do so. */
@@ -287,6 +316,7 @@ export class LoggedStorage implements Storage {
   /** The log has it, and the tree has not. */
   #keep({ entries, bytes }: Group): void {
     this.#loggedBytes += bytes;
+    this.#loggedCount += entries.size;
     if (this.#logged.length === 0) this.#logged.push(this.#spares.logged.take());
     const newest = this.#logged.at(-1) as Pending;
     newest.putAll(entries);
@@ -304,7 +334,12 @@ export class LoggedStorage implements Storage {
 
   /** While a frame is being written, the files stay as they are. */
   #turnWhenDue(): void {
-    if (this.#writing === undefined && (this.#isDue || this.#loggedBytes >= this.#pace.moveBytes)) this.#turn();
+    if (this.#writing === undefined && (this.#isDue || this.#loggedShare >= 1)) this.#turn();
+  }
+
+  /** What is logged, of what is moved at once. */
+  get #loggedShare(): number {
+    return Math.max(this.#loggedBytes / this.#pace.moveBytes, (2 * this.#loggedCount) / this.#pace.fileEntriesMax);
   }
 
   /**
@@ -312,29 +347,35 @@ export class LoggedStorage implements Storage {
    */
   #turn(isEnd = false): boolean {
     if (this.#move !== undefined || this.#failure !== undefined || this.#log === undefined) return false;
+    this.#beginMove(this.#log, this.#log.turn(), isEnd);
+    return true;
+  }
+
+  /** `synced`: the last frame of what is logged, once that is on the disk. */
+  #beginMove(log: WriteLog, synced: Promise<number>, isEnd: boolean): void {
     clearTimeout(this.#timer);
     this.#timer = undefined;
     this.#isDue = false;
     this.#moving = this.#logged;
     this.#logged = [];
     this.#loggedBytes = 0;
-    this.#move = this.#moveAll(this.#log, this.#moving, isEnd).then(() => {
+    this.#loggedCount = 0;
+    this.#move = this.#moveAll(log, synced, isEnd).then(() => {
       for (const layer of this.#moving) this.#spares.logged.give(layer);
       this.#moving = [];
       this.#move = undefined;
       this.#turnWhenDue();
       this.#writeNext();
     }, this.#failed);
-    return true;
   }
 
-  async #moveAll(log: WriteLog, layers: readonly Pending[], isEnd: boolean): Promise<void> {
-    const last = await log.turn();
+  async #moveAll(log: WriteLog, synced: Promise<number>, isEnd: boolean): Promise<void> {
+    const last = await synced;
     const done = isEnd ? null : log.note(last, last);
-    const { moveBytes, sliceEntries, turnMs } = this.#pace;
+    const { sliceEntries, turnMs } = this.#pace;
     // What comes meanwhile is in memory as well: the more there is, the less do others have their turns.
-    const ofTurn = (): number => turnMs * (1 + (MOVE_HASTE * this.#loggedBytes) / moveBytes);
-    await moveInto(this.#tree, layers, log.note(this.#has, last), done, sliceEntries, ofTurn);
+    const ofTurn = (): number => turnMs * (1 + MOVE_HASTE * this.#loggedShare);
+    await moveInto(this.#tree, this.#moving, log.note(this.#has, last), done, sliceEntries, ofTurn);
     this.#has = last;
   }
 

@@ -8,7 +8,8 @@
  * copies each of them twice.
  */
 import type { Key } from '../../../crdts/store.ts';
-import { type Entry, TOMBSTONE } from './overlay.ts';
+import { hashOfKeyIn } from './key-hash.ts';
+import { TOMBSTONE } from './overlay.ts';
 
 const HEAD_BYTES = 6;
 const ROOM_BYTES_MIN = 4_096;
@@ -30,17 +31,6 @@ export function writeKey(key: Key, target: NodeBuffer, start: number): number {
   if (length >= LONG_KEY_BYTES_MIN) target.latin1Write(key, start, length);
   else for (let i = 0; i < length; i++) target[start + i] = key.charCodeAt(i);
   return start + length;
-}
-
-/** Of what `PackedEntries.bytes` gave; values are views of it. */
-export function* unpacked(bytes: Buffer): Generator<Entry, void> {
-  for (let at = 0; at < bytes.length; ) {
-    const value = at + HEAD_BYTES + bytes.readUInt16LE(at);
-    const length = bytes.readUInt32LE(at + 2);
-    const key = bytes.toString('latin1', at + HEAD_BYTES, value);
-    at = value + Math.max(0, length - 1);
-    yield [key, length === 0 ? TOMBSTONE : bytes.subarray(value, at)];
-  }
 }
 
 const roomOf = (bytes: number): NodeBuffer => Buffer.allocUnsafeSlow(bytes) as Uint8Array as NodeBuffer;
@@ -114,6 +104,10 @@ export class PackedEntries {
 
   keyAt(at: number): Key {
     return this.#bytes.latin1Slice(at + HEAD_BYTES, at + HEAD_BYTES + this.#keyBytesAt(at));
+  }
+
+  hashAt(at: number): number {
+    return hashOfKeyIn(this.#bytes, at + HEAD_BYTES, at + HEAD_BYTES + this.#keyBytesAt(at));
   }
 
   /** A view, or `TOMBSTONE`. */

@@ -63,6 +63,14 @@ export class Pending implements NumberedKeys {
     this.#limitWaste();
   }
 
+  /** Copies what `pack` gave. */
+  putPacked(bytes: Uint8Array): void {
+    const packed = this.#packed;
+    for (let at = packed.addPacked(bytes); at < packed.length; at += packed.sizeAt(at))
+      this.#enter(packed.hashAt(at), at);
+    this.#limitWaste();
+  }
+
   /** One batch, or one message of a peer, may change a record of a megabyte ten thousand times. */
   #limitWaste(): void {
     if (this.#wasteBytes > WASTE_BYTES_MAX && this.#wasteBytes > this.bytes / 2) this.pack();

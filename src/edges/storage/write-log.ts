@@ -4,7 +4,7 @@
  *     file 0   1 2 3 4 5 ·turn·            11 12 13 …      written over once the tree has 1–5
  *     file 1             6 7 8 9 10 ·turn·                 while these are moved into the tree
  *
- * It is never cut, and after its first round it does not grow: a file that keeps its size is synced in less time.
+ * It is cut only after a crash, and after its first round it does not grow: a file that keeps its size is synced in less time.
  *
  * Always true: one frame is being written, and the next one only once it is durable, so that a power cut can tear the last one alone. (`relaxed`:
  * nothing is synced but before a move, and a power cut may tear any since.)
@@ -13,20 +13,36 @@ import { randomBytes } from 'node:crypto';
 import { HEAD_BYTES, headOf, type LogNote, type Run } from './log-frames.ts';
 import type { LogFiles, Turn } from './log-files.ts';
 
+/** Where a log ends, all of which is on the disk. */
+export interface LogEnd {
+  readonly run: Run;
+  /** The last frame, its file, and where it ends there. */
+  readonly last: number;
+  readonly turn: Turn;
+  readonly at: number;
+}
+
+const newRun = (): LogEnd => ({ run: randomBytes(8).toString('latin1'), last: 0, turn: 0, at: 0 });
+
 export class WriteLog {
-  readonly run: Run = randomBytes(8).toString('latin1');
+  readonly run: Run;
   readonly #files: LogFiles;
   readonly #isRelaxed: boolean;
-  #turn: Turn = 0;
+  #turn: Turn;
   /** Where the next frame goes. */
-  #at = 0;
-  #last = 0;
+  #at: number;
+  #last: number;
   #lastAt = 0;
   /** The last frame is not durable yet. */
   #isUnderWay = false;
-  #synced = 0;
+  #synced: number;
 
-  constructor(files: LogFiles, isRelaxed: boolean) {
+  constructor(files: LogFiles, isRelaxed: boolean, { run, last, turn, at }: LogEnd = newRun()) {
+    this.run = run;
+    this.#turn = turn;
+    this.#at = at;
+    this.#last = last;
+    this.#synced = last;
     this.#files = files;
     this.#isRelaxed = isRelaxed;
   }
