@@ -7,8 +7,11 @@
  *
  * For information, the same against raw lmdb that also keeps an index of what was written when, as every store has to that
  * can say what another lacks without looking at everything: one more put with each write, one more removal with each overwrite.
+ * And of large values, against raw lmdb that does to each what the store's format and the fingerprint demand, and nothing else.
  */
 import { open as openRaw } from 'lmdb';
+import { Writer as ByteWriter } from '../crdts/bytes.ts';
+import { sha256 } from '../src/edges/hash.ts';
 import { open } from '../src/index.ts';
 import { countOf, LARGE, nameOf, OTHERS, outstanding, randomKeys, randomValues, type Shape, USUAL } from './data.ts';
 import {
@@ -39,7 +42,7 @@ const LABELS: Readonly<Record<Way, string>> = {
 };
 
 /** What raw lmdb writes. */
-export type Reference = 'records' | 'records and index';
+export type Reference = 'records' | 'records and index' | 'records, escaped and hashed';
 
 export const WRITES = import.meta.url;
 
@@ -61,6 +64,7 @@ async function* run({ isQuick, rounds }: Effort): AsyncGenerator<Row> {
       rounds,
     );
   }
+  for (const way of ['outstanding', 'batches'] as const) yield* formatRows(way, countOf(LARGE, count), rounds);
   for (const shape of OTHERS) {
     const label = `${LABELS.outstanding}, ${nameOf(shape)}`;
     yield* compare('outstanding', label, undefined, countOf(shape, count), shape, 1);
@@ -76,8 +80,7 @@ async function* compare(
   rounds: number,
 ): AsyncGenerator<Row> {
   const ours = (): Promise<Figures> => ourWrites(way, count, shape);
-  const lmdb = (reference: Reference) => (): Promise<Figures> =>
-    withDirectory((dir) => inChild(WRITES, writeLmdb, dir, way, count, shape, reference));
+  const lmdb = (reference: Reference) => (): Promise<Figures> => lmdbWrites(way, count, shape, reference);
   const figures = await inTurns(rounds, { ours, plain: lmdb('records'), indexed: lmdb('records and index') });
   for (const kind of ['insert', 'overwrite'] as const) {
     const row = (name: string, figure: string, unit: string, against: 'plain' | 'indexed', rowLimit?: Limit): Row => ({
@@ -95,6 +98,25 @@ async function* compare(
     yield row(', index', 'PerS', 'writes/s', 'indexed');
   }
 }
+
+/** Nothing of the store runs here: it is what its formats leave of lmdb's speed. */
+async function* formatRows(way: Way, count: number, rounds: number): AsyncGenerator<Row> {
+  const { plain, hashed } = await inTurns(rounds, {
+    plain: () => lmdbWrites(way, count, LARGE, 'records'),
+    hashed: () => lmdbWrites(way, count, LARGE, 'records, escaped and hashed'),
+  });
+  for (const kind of ['insert', 'overwrite'] as const) {
+    yield {
+      name: `${kind}s, ${way}, ${nameOf(LARGE)}, lmdb escaping and hashing`,
+      unit: 'writes/s',
+      ours: hashed[`${kind}PerS`] ?? Number.NaN,
+      reference: { name: 'raw lmdb', value: plain[`${kind}PerS`] ?? Number.NaN },
+    };
+  }
+}
+
+const lmdbWrites = (way: Way, count: number, shape: Shape, reference: Reference): Promise<Figures> =>
+  withDirectory((dir) => inChild(WRITES, writeLmdb, dir, way, count, shape, reference));
 
 const ourWrites = (way: Way, count: number, shape: Shape): Promise<Figures> =>
   withDirectory((dir) => inChild(WRITES, writeOurs, dir, way, count, shape));
@@ -153,8 +175,16 @@ export async function writeLmdb(
     numbers.set(key, ++last);
     void database.put(last, key);
   };
+  const bytes = new ByteWriter();
+  const escapeAndHash = (key: string, value: Uint8Array): void => {
+    bytes.reset().escaped(value);
+    sha256(bytes.view());
+    const before = database.getBinaryFast(key);
+    if (before !== undefined) sha256(new Uint8Array(before.buffer, before.byteOffset, before.length));
+  };
   const figures = await writeTwice(count, shape, {
     write: (key, value) => {
+      if (reference === 'records, escaped and hashed') escapeAndHash(key, value);
       if (reference === 'records and index') index(key);
       return database.put(key, value);
     },
