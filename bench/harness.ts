@@ -71,6 +71,12 @@ function medians(all: readonly Figures[]): Figures {
   return Object.fromEntries(keys.map((key) => [key, median(all.map((figures) => figures[key] ?? Number.NaN))]));
 }
 
+/** They end with the bench, also when that is interrupted. */
+const running = new Set<ChildProcess>();
+process.once('exit', () => {
+  for (const child of running) child.kill('SIGKILL');
+});
+
 /** Asks for an exported function of `module` in another process; what goes there and back is copied. */
 export class Child {
   readonly #process: ChildProcess;
@@ -81,6 +87,8 @@ export class Child {
       execArgv: ['--expose-gc', ...process.execArgv],
       serialization: 'advanced',
     });
+    running.add(this.#process);
+    this.#process.once('exit', () => running.delete(this.#process));
   }
 
   /** Calls `task` there: an exported function under its own name. One call at a time. */

@@ -8,7 +8,7 @@
  *
  * Nothing else should run on the machine meanwhile. The exit status tells whether everything ran, not how fast it was.
  */
-import { cpus, release, type } from 'node:os';
+import { constants, cpus, release, type } from 'node:os';
 import { parseArgs } from 'node:util';
 import { actors } from './actors.ts';
 import { bundle } from './bundle.ts';
@@ -67,6 +67,10 @@ const { values: options } = parseArgs({
     only: { type: 'string', multiple: true },
   },
 });
+
+// By way of `exit`, so that processes and directories are cleared away.
+for (const signal of ['SIGINT', 'SIGTERM'] as const)
+  process.once(signal, () => process.exit(128 + constants.signals[signal]));
 
 const groups = chosen(options.only);
 if (groups.length > 0) await measure(groups, { isQuick: options.quick, rounds: options.quick ? 1 : 5 });

@@ -25,12 +25,16 @@ export function withRedis<Result>(
     const flags = [...FLAGS, '--dir', dir, '--unixsocket', socket, '--port', String(port)];
     const server = spawn(command, flags, { stdio: ['ignore', 'pipe', 'inherit'] });
     const ended = once(server, 'exit');
+    // Asked to end, it refuses while it writes its first log.
+    const kill = (): void => void server.kill('SIGKILL');
+    // Also when the bench is interrupted: before its directory goes.
+    process.prependOnceListener('exit', kill);
     try {
       await ready(server);
       return await work(socket);
     } finally {
-      // Asked to end, it refuses while it writes its first log.
-      server.kill('SIGKILL');
+      process.off('exit', kill);
+      kill();
       await ended;
     }
   });
