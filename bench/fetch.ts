@@ -25,6 +25,8 @@ export const fetch: Group = { name: 'fetch', run };
 async function* run({ isQuick, rounds }: Effort): AsyncGenerator<Row> {
   const count = isQuick ? 20_000 : 100_000;
   yield* fetchAll(`${count} records`, count, USUAL, rounds, true);
+  yield await replacedRow(count, rounds);
+  yield await replacedRow(10 * count, 1);
   yield await sealedRow(count, rounds);
   yield* memoryRows(isQuick ? [5_000, 20_000] : [20_000, 100_000, 300_000]);
   for (const shape of [...OTHERS, LARGE]) {
@@ -57,6 +59,20 @@ async function* fetchAll(
     ours: ours['perS'] ?? Number.NaN,
     reference: { name: 'raw lmdb batches', value: lmdb['insertPerS'] ?? Number.NaN },
     limit: isLimited ? { atLeast: 0.4 } : undefined,
+  };
+}
+
+/** Until the fetch is complete, the clock has a gap for each event that was replaced. */
+async function replacedRow(count: number, rounds: number): Promise<Row> {
+  const { replaced, plain } = await inTurns(rounds, {
+    replaced: () => withPair(count, USUAL, fetchTimed, { replacedShare: 0.5 }),
+    plain: () => fetchOurs(count, USUAL),
+  });
+  return {
+    name: `fetch of ${count} records, half of them overwritten`,
+    unit: 'records/s',
+    ours: replaced['perS'] ?? Number.NaN,
+    reference: { name: 'none overwritten', value: plain['perS'] ?? Number.NaN },
   };
 }
 
@@ -130,10 +146,15 @@ interface Pair {
 }
 
 /** A node that holds `count` records, and a process for one that holds none. With a key their link is sealed. */
-function withPair(count: number, shape: Shape, work: (pair: Pair) => Promise<Figures>, key?: string): Promise<Figures> {
+function withPair(
+  count: number,
+  shape: Shape,
+  work: (pair: Pair) => Promise<Figures>,
+  { key, replacedShare = 0 }: { key?: string | undefined; replacedShare?: number } = {},
+): Promise<Figures> {
   return withDirectory((fullDir) =>
     withDirectory(async (freshDir) => {
-      await inChild(PEER, fillNew, fullDir, count, shape);
+      await inChild(PEER, fillNew, fullDir, count, shape, replacedShare);
       // Another process than the one that wrote, so that nothing of the writing is in its memory.
       const full = new Child(PEER);
       const fresh = new Child(PEER);
@@ -149,7 +170,7 @@ function withPair(count: number, shape: Shape, work: (pair: Pair) => Promise<Fig
 
 /** Bytes on the link, and records/s until both are equal. With a key the link is sealed. */
 const fetchOurs = (count: number, shape: Shape, key?: string): Promise<Figures> =>
-  withPair(count, shape, fetchTimed, key);
+  withPair(count, shape, fetchTimed, { key });
 
 async function fetchTimed({ count, key, full, address, fresh, freshDir }: Pair): Promise<Figures> {
   await fresh.call(load);

@@ -136,12 +136,19 @@ export function usage(): { cpuMs: number; socketBytes: number; atMs: number } {
   return { cpuMs: (user + system) / 1_000, socketBytes, atMs: performance.now() };
 }
 
-/** Makes a store of `count` records, and closes it; returns one of the keys. */
-export async function fillNew(dir: string, count: number, shape: Shape): Promise<string> {
+/** Makes a store of `count` records, and closes it; returns one of the keys. `replacedShare` of them are written twice. */
+export async function fillNew(dir: string, count: number, shape: Shape, replacedShare = 0): Promise<string> {
   await start({ dir });
   let key: string | undefined;
   // In portions: so many keys and values are in memory at a time.
-  for (let left = count; left > 0; left -= PORTION) [key] = await fill(Math.min(left, PORTION), shape);
+  for (let left = count; left > 0; left -= PORTION) {
+    const keys = await fill(Math.min(left, PORTION), shape);
+    await overwrite(
+      keys.filter(() => Math.random() < replacedShare),
+      shape,
+    );
+    [key] = keys;
+  }
   await stop();
   return key ?? '';
 }

@@ -17,6 +17,12 @@ import type { Actor, Dot } from './dot.ts';
 /** Sorted, inclusive, flat: [from, to, from, to, …]. */
 type Intervals = number[];
 
+/**
+ * Bounds of one actor that are added or removed one by one. Each may move all that lie behind it, so that of two clocks with gaps
+ * between each other's dots the time would grow with the square; more are merged in one pass.
+ */
+const SINGLE_BOUNDS_MAX = 128;
+
 /** Anything that can say whether it contains a dot: a clock, or a clock with a record's residue. */
 export interface DotSet {
   has(actor: Actor, n: number): boolean;
@@ -51,6 +57,7 @@ export class Clock implements DotSet {
       const last = intervals.length - 1;
       // The common case by far: the actor's next event.
       if (from === (intervals[last] as number) + 1) intervals[last] = to;
+      else if (from > (intervals[last] as number)) intervals.push(from, to);
       else if (!insert(intervals, from, to)) return false;
     }
     return true;
@@ -64,16 +71,35 @@ export class Clock implements DotSet {
   }
 
   addAll(other: Clock): void {
-    other.forEach((actor, from, to) => this.add(actor, from, to));
+    if (other === this) return;
+    for (const [actor, more] of other.#actors)
+      this.#addInOrder(actor, more, more.length > SINGLE_BOUNDS_MAX ? this.#takeFrom(actor, more[0] as number) : []);
+  }
+
+  /** Takes away the intervals that end at `n` or later, and returns them. */
+  #takeFrom(actor: Actor, n: number): Intervals {
+    const intervals = this.boundsOf(actor);
+    const taken = intervals.slice(firstEndingAtOrAfter(intervals, n));
+    this.remove(actor, taken[0] ?? n, Infinity);
+    return taken;
+  }
+
+  /** The lists are gone through side by side: behind `#takeFrom` each interval comes last, where nothing has to move. */
+  #addInOrder(actor: Actor, one: Intervals, other: Intervals): void {
+    for (let i = 0, j = 0; i < one.length || j < other.length; )
+      if (j === other.length || (one[i] ?? Infinity) < (other[j] as number))
+        this.add(actor, one[i++] as number, one[i++]);
+      else this.add(actor, other[j++] as number, other[j++]);
   }
 
   removeAll(other: Clock): void {
+    if (other === this) return this.clear();
     // Over the shorter of the two: what is missing is often a handful beside thousands of ended actors.
-    for (const actor of (other.actorCount < this.actorCount ? other : this).#actors.keys()) {
-      const cuts = other.#actors.get(actor);
-      // From the end, so that it is right for a clock of itself, too.
-      if (cuts !== undefined)
-        for (let i = cuts.length - 2; i >= 0; i -= 2) this.remove(actor, cuts[i] as number, cuts[i + 1] as number);
+    for (const actor of [...(other.actorCount < this.actorCount ? other : this).actors()]) {
+      const cuts = other.boundsOf(actor);
+      if (cuts.length > SINGLE_BOUNDS_MAX)
+        this.#addInOrder(actor, difference(this.#takeFrom(actor, cuts[0] as number), cuts), []);
+      else for (let i = cuts.length - 2; i >= 0; i -= 2) this.remove(actor, cuts[i] as number, cuts[i + 1] as number);
     }
   }
 
@@ -206,8 +232,47 @@ export function gapsIn(clock: Clock, actor: Actor, from: number, to: number): { 
   return gaps;
 }
 
+/**
+ * As `all.minus(known)`, where it does no harm that something known is left: an interval that would fall into many pieces stays whole. So it costs
+ * what `all` has, however many gaps `known` has; and it is empty just when `known` contains all.
+ */
+export function roughlyMinus(all: Clock, known: Clock): Clock {
+  const rest = new Clock();
+  all.forEach((actor, from, to) => {
+    const bounds = known.boundsOf(actor);
+    if ((bounds[firstEndingAtOrAfter(bounds, from) + 2 * PIECES_MAX] ?? Infinity) <= to) rest.add(actor, from, to);
+    else for (const gap of gapsIn(known, actor, from, to)) rest.add(actor, gap.from, gap.to);
+  });
+  return rest;
+}
+
+/** More: residue is larger during a first fetch. Fewer: it names what is known more often. At least 1. */
+const PIECES_MAX = 16;
+
+/** What is in `all` and not in `less`. */
+function difference(all: Intervals, less: readonly number[]): Intervals {
+  const rest: Intervals = [];
+  for (let i = 0; i < all.length; i += 2) {
+    const to = all[i + 1] as number;
+    let next = all[i] as number;
+    for (let at = firstEndingAtOrAfter(less, next); at < less.length && (less[at] as number) <= to; at += 2) {
+      if ((less[at] as number) > next) rest.push(next, (less[at] as number) - 1);
+      next = (less[at + 1] as number) + 1;
+    }
+    if (next <= to) rest.push(next, to);
+  }
+  return rest;
+}
+
+/** As `Clock.write`, of a clock that has this actor alone. */
+export function writeActor(writer: Writer, clock: Clock, actor: Actor): void {
+  writer.varint(1);
+  writer.byteString(actor);
+  writeIntervals(writer, clock.boundsOf(actor));
+}
+
 /** How many, then the distances from each bound to the next: a handful of bytes for an actor without gaps. */
-function writeIntervals(writer: Writer, intervals: Intervals): void {
+function writeIntervals(writer: Writer, intervals: readonly number[]): void {
   writer.varint(intervals.length / 2);
   let last = 0;
   for (const bound of intervals) {

@@ -20,7 +20,7 @@
  *     w                       what was seen of some paths before the clock fell back (earlier-clocks.ts)
  */
 import { Reader, Writer } from './bytes.ts';
-import { Clock, type DotSet, gapsIn } from './clock.ts';
+import { Clock, type DotSet, gapsIn, roughlyMinus } from './clock.ts';
 import { readStored, recordDamaged } from './damage.ts';
 import type { Actor, Dot } from './dot.ts';
 import { DotIndex } from './dot-index.ts';
@@ -54,6 +54,8 @@ export interface EngineObserver {
   changed?(path: Path, before: Row, after: Row): void;
   /** The clock now contains `from`–`to` of `actor`, and contained nothing of it before. */
   learned?(actor: Actor, from: number, to: number): void;
+  /** In the place of `learned`, of all that a round has brought at its end: it may be a million intervals. */
+  completed?(news: Clock): void;
   /** Ghosts of `actor` up to `n` may have been dropped, here or where it was told. */
   floorRaised?(actor: Actor, n: number): void;
   /** The disk has damaged the record at `path`: nobody may take what is left of it for the record. */
@@ -117,8 +119,8 @@ export class Engine extends Records {
   readonly #shared = new Map<number, Clock>();
   /** Never used again, not even after a restart: rows keep the number of residue that has long melted. */
   #sharedNext = 1;
-  /** Every dot that some row's residue covers and the clock lacks. */
-  readonly #uncovered = new Clock();
+  /** Every dot that some row's residue covers and the clock lacks; and maybe some that it has. */
+  #uncovered = new Clock();
   #isUncoveredChanged = false;
   readonly #expiries: StoredMap<null>;
   readonly #empty: StoredMap<null>;
@@ -191,16 +193,22 @@ export class Engine extends Records {
     return residue === null ? clock : union(clock, residue);
   }
 
-  /** Of what covers the row at `path`, what the clock has not come to contain; null when that is nothing. */
+  /** Of what covers the row at `path`, what the clock has not come to contain (and, where it has many gaps, what lies between these); null when that is nothing. */
   residueOf(row: Row, path: Path): Clock | null {
     const own = this.ownResidueOf(row);
     const earlier = this.#earlier.at(path);
-    return earlier === null ? own : this.#sum(own, earlier.minus(this.clock));
+    return earlier === null ? own : this.#sum(own, this.#lacking(earlier));
   }
 
   /** As `residueOf`, of what is kept with the row itself. */
   ownResidueOf(row: Row): Clock | null {
-    return this.#unmelted(row.residue)?.minus(this.clock) ?? null;
+    const residue = this.#unmelted(row.residue);
+    return residue && this.#lacking(residue);
+  }
+
+  /** During a first fetch the clock has a gap for each event that was replaced: no residue may get a piece for each of them. */
+  #lacking(residue: Clock): Clock {
+    return roughlyMinus(residue, this.clock);
   }
 
   /** null: the clock has come to contain all of it. */
@@ -211,7 +219,7 @@ export class Engine extends Records {
 
   /** True while some row may be covered by more than the clock: then equal clocks do not mean equal contents. */
   get hasResidue(): boolean {
-    this.#uncovered.removeAll(this.clock);
+    if (!this.#uncovered.isEmpty) this.#uncovered = this.#lacking(this.#uncovered);
     return !this.#uncovered.isEmpty || !this.#earlier.isEmpty;
   }
 
@@ -288,17 +296,24 @@ export class Engine extends Records {
   }
 
   /**
-   * Joins records of one instant of a peer: `told` is its clock at that instant, `ahead` the part of it that my clock
+   * Joins records of one instant of a peer: `told` is its clock at that instant, `ahead` a part of it with all that my clock
    * lacks. ⚑ exact-push, residue: my clock gains just the dots received; what else I now cover stays on those records.
    */
   receive(records: readonly SentRecord[], told: DotSet, ahead: Clock): void {
-    const beyond = ahead.clone();
+    const unsent = ahead.clone();
     // Nor what was omitted: where it is not in my clock, as its sender believes, I must not claim to have seen it.
-    for (const { entries } of records) for (const { actor, n } of entries) beyond.remove(actor, n);
-    beyond.removeAll(this.clock);
+    for (const { entries } of records) for (const { actor, n } of entries) unsent.remove(actor, n);
+    const beyond = this.#lacking(unsent);
     const isMany = records.length >= SHARED_RESIDUE_RECORDS_MIN;
     // What records come to share that have shared this before. Several members may send the same at once.
     const shared = new Map<Residue, Residue>();
+    // A peer that is fetching itself sends hundreds in a row with the same residue.
+    let last: { readonly residue: Clock; readonly more: Clock | null } | undefined;
+    const beyondWith = (residue: Clock | null): Clock | null => {
+      if (residue === null) return beyond;
+      if (last?.residue.equals(residue) !== true) last = { residue, more: this.#sum(beyond, this.#lacking(residue)) };
+      return last.more;
+    };
     for (const { path, entries, residue } of records) {
       const before = this.read(path);
       const after = join(
@@ -316,7 +331,7 @@ export class Engine extends Records {
           if (kept instanceof Clock) kept = this.#share(kept);
           shared.set(before.residue, kept);
         }
-      } else kept = this.#extended(before.residue, this.#sum(beyond, residue?.minus(this.clock) ?? null));
+      } else kept = this.#extended(before.residue, beyondWith(residue));
       if (after !== before.entries || kept !== before.residue)
         this.write(path, before, { entries: after, residue: kept });
       for (const { kind, actor, n } of entries) if (kind !== 'omitted') this.learn(actor, n, n);
@@ -345,7 +360,7 @@ export class Engine extends Records {
    * replaced them may lie in `told` and not in my clock. ⚑ dead-covered: so these records cover it as residue.
    */
   removeDeadBetween(start: Path, end: Path, dead: Clock, told: Clock): void {
-    const beyond = told.minus(this.clock);
+    const beyond = this.#lacking(told);
     for (const [path, row] of this.rows(start, end)) {
       const entries = row.entries.filter(({ kind, actor, n }) => kind !== 'live' || !dead.has(actor, n));
       if (entries.length === row.entries.length) continue;
@@ -363,7 +378,9 @@ export class Engine extends Records {
 
   /** A round is complete: the clock now contains all of `target`, and residue that it covers is no longer needed. */
   complete(target: Clock): void {
-    target.forEach((actor, from, to) => this.learn(actor, from, to));
+    const news = target.minus(this.clock);
+    this.#storedClock.addAll(news);
+    if (!news.isEmpty) this.#observer.completed?.(news);
     this.melt();
   }
 
@@ -493,7 +510,7 @@ export class Engine extends Records {
     this.#earlier.save(writer);
     if (!this.#isUncoveredChanged) return;
     this.#isUncoveredChanged = false;
-    this.#uncovered.removeAll(this.clock);
+    this.#uncovered = this.#lacking(this.#uncovered);
     writer.reset().varint(this.#sharedNext);
     this.#uncovered.write(writer);
     this.store.put(this.#unionKey, writer.finish());
@@ -519,7 +536,7 @@ export class Engine extends Records {
     const own = this.#unmelted(residue);
     if (more === null || more.isEmpty) return own === null ? null : residue;
     if (own === null) return more;
-    return own.contains(more) ? residue : this.#sum(more, own.minus(this.clock));
+    return own.contains(more) ? residue : this.#sum(more, this.#lacking(own));
   }
 
   #sum(a: Clock | null, b: Clock | null): Clock | null {

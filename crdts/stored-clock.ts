@@ -6,7 +6,7 @@
  * last fold stand under keys of their own (few: the actors that are alive), all others in one packed value.
  */
 import { Reader, type Writer } from './bytes.ts';
-import { Clock } from './clock.ts';
+import { Clock, writeActor } from './clock.ts';
 import type { Actor } from './dot.ts';
 import type { OrderedStore } from './store.ts';
 import { endOfKeys } from './stored-map.ts';
@@ -44,6 +44,11 @@ export class StoredClock {
     return grew;
   }
 
+  addAll(more: Clock): void {
+    this.clock.addAll(more);
+    for (const actor of more.actors()) this.#changed.add(actor);
+  }
+
   /** Makes it this clock instead, also where that is less: only for a replica that found events of its own lost. */
   replace(clock: Clock): void {
     this.clock.clear();
@@ -62,9 +67,7 @@ export class StoredClock {
       this.#isReplaced = false;
     } else {
       for (const actor of this.#changed) {
-        const entry = new Clock();
-        for (const { from, to } of this.clock.intervalsOf(actor)) entry.add(actor, from, to);
-        entry.write(writer.reset());
+        writeActor(writer.reset(), this.clock, actor);
         this.#store.put(this.#entryPrefix + actor, writer.finish());
       }
     }

@@ -4,7 +4,7 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { Reader, Writer } from '../crdts/bytes.ts';
-import { Clock, dotsOf, dotCountOf, gapsIn } from '../crdts/clock.ts';
+import { Clock, dotsOf, dotCountOf, gapsIn, roughlyMinus } from '../crdts/clock.ts';
 import { type Actor, actorFrom, formatActor, formatDot, NUMBERS_END, parseActor } from '../crdts/dot.ts';
 import { HashedClock, hashOf, hashOfActor } from '../crdts/hashed-clock.ts';
 import { PeerClock } from '../src/sync/peer-clock.ts';
@@ -56,19 +56,52 @@ const others = fc.array(ranges, { maxLength: 10 }).map((list) => {
   return shown(clock);
 });
 
+/** A few long intervals across those of `gappy`. */
+const long = fc.array(fc.tuple(fc.integer({ min: 1, max: 1_000 }), fc.nat(400)), { maxLength: 4 }).map((list) => {
+  const clock = new Clock();
+  for (const [from, more] of list) clock.add(ACTORS[0] as Actor, from, from + more);
+  return clock;
+});
+const mixed = fc.oneof(gappy, long);
+
+describe('clocks with many gaps', () => {
+  test('[clock] are added and removed at once as one interval after the other', () => {
+    const property = fc.property(mixed, mixed, fc.constantFrom('add', 'remove'), (first, second, how) => {
+      const [atOnce, singly] = [new HashedClock(), first.clone()];
+      atOnce.addAll(first);
+      atOnce.hash();
+      atOnce[`${how}All`](second);
+      second.forEach((actor, from, to) => singly[how](actor, from, to));
+      expect([encode(atOnce), atOnce.hash()]).toEqual([encode(singly), hashOf(singly)]);
+    });
+    fc.assert(property, { numRuns: runs(100), seed: 13 });
+  });
+
+  test('[clock] are taken roughly from another: all that they lack is left, in few pieces, and nothing is added', () => {
+    const property = fc.property(mixed, mixed, (all, known) => {
+      const [rough, exact] = [roughlyMinus(all, known), all.minus(known)];
+      expect([all.contains(rough), rough.contains(exact), rough.isEmpty]).toEqual([true, true, exact.isEmpty]);
+      expect(rough.intervalCount).toBeLessThanOrEqual(17 * all.intervalCount);
+    });
+    fc.assert(property, { numRuns: runs(100), seed: 13 });
+  });
+});
+
 describe("a peer's clock", () => {
-  test('[clock] told of many intervals at once is as when told of one after the other', () => {
-    fc.assert(
-      fc.property(gappy, fc.array(gappy, { minLength: 1, maxLength: 3 }), (mine, told) => {
-        const [atOnce, single] = [new PeerClock(mine), new PeerClock(mine)];
-        for (const clock of told) {
-          atOnce.gainedAll(clock);
-          clock.forEach((actor, from, to) => single.gained(actor, from, to));
-        }
-        expect(atOnce.ahead.equals(single.ahead)).toBe(true);
-        expect(atOnce.behind.equals(single.behind)).toBe(true);
-      }),
-    );
+  test('[clock] covers all that is ahead and nothing that the peer lacks, whoever learns what', () => {
+    const property = fc.property(fc.array(fc.tuple(fc.boolean(), mixed)), (changes) => {
+      const [mine, theirs] = [new Clock(), new Clock()];
+      const peer = new PeerClock(mine);
+      for (const [isMine, more] of changes) {
+        const news = more.minus(mine);
+        (isMine ? mine : theirs).addAll(more);
+        if (isMine) peer.learnedAll(news);
+        else peer.gainedAll(more);
+        expect([peer.ahead, peer.behind].map(encode)).toEqual([theirs.minus(mine), mine.minus(theirs)].map(encode));
+        expect([peer.cover.contains(peer.ahead), theirs.contains(peer.cover)]).toEqual([true, true]);
+      }
+    });
+    fc.assert(property, { numRuns: runs(100), seed: 13 });
   });
 });
 

@@ -386,6 +386,7 @@ describe('engines that push, sync and restart', { timeout: LONG_MS }, () => {
       changed: (path, before, after) =>
         told.push(`${PATHS.indexOf(path)}: ${before.entries.length} → ${after.entries.length}`),
       learned: (actor, from, to) => told.push(`${ACTORS.indexOf(actor)}: ${from}–${to}`),
+      completed: (news) => news.forEach((actor, from, to) => told.push(`${ACTORS.indexOf(actor)}: ${from}–${to}`)),
     });
     engine.begin(ACTORS[0] as Actor);
     engine.apply(edit(PATHS[0] as string, 'put'), 1);

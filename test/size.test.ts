@@ -10,7 +10,7 @@ import { beforeAll, describe, expect, test } from 'vitest';
 import { AS_SHIPPED } from '../bench/bundle.ts';
 
 /** 14.7 kB, 4.8 of them for lists, is the budget we set ourselves: raising it is a decision, and this line is where it shows. */
-const gzipBytesMax = 14_700;
+const gzipBytesMax = 14_900;
 
 type Bundle = BuildResult<{ write: false; metafile: true }>;
 

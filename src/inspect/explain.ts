@@ -85,7 +85,7 @@ export function explainRecord(subject: Subject, path: Path, row: Row, budget: Va
     dots: judge(type, entries, nowMs, (actor) => writerOf(subject, actor)).map((judged) =>
       explainDot(subject, type, judged, budget),
     ),
-    residue: residue === null ? 0 : dotCountOf(residue),
+    residue: residue === null ? 0 : dotCountOf(residue.minus(engine.clock)),
     replaced: journal.of(path, REPLACED_MAX).map(({ entry, replacedBy, atMs }) => {
       const { dot, node, name, timeMs } = namedDot(subject, entry);
       const by = replacedBy === null ? null : formatDot(replacedBy.actor, replacedBy.n);

@@ -143,8 +143,10 @@ class Verification {
   readonly #findings: Finding[] = [];
   readonly #counts: Partial<Record<Wrong, number>> = {};
   #findingCount = 0;
-  /** All that residue is known of. */
+  /** All that residue is known of, and the clock. */
   readonly #residue: Clock;
+  /** Numbers of shared residue that was found to lie within it. */
+  readonly #accounted = new Set<number>();
   /** What the indexes hold for the records, where all is well. */
   readonly #expected = { ...NO_COUNTS };
   #records = 0;
@@ -159,6 +161,7 @@ class Verification {
     this.#space = (letter) => letter + String.fromCharCode(engine.shard >> 8, engine.shard & 0xff);
     this.#sum = new Fingerprint(hash);
     this.#residue = engine.residue;
+    this.#residue.addAll(engine.clock);
   }
 
   *run(): Generator<VerifyProgress, Verified> {
@@ -243,8 +246,10 @@ class Verification {
     if (row.residue === null) return;
     if (row.entries.length === 0 && this.#store.get(this.#space('e') + path) === undefined)
       this.#found('empty-unindexed', path);
+    if (typeof row.residue === 'number' && this.#accounted.has(row.residue)) return;
     const residue = this.#engine.ownResidueOf(row);
     if (residue !== null && !this.#residue.contains(residue)) this.#found('residue-unaccounted', path);
+    else if (typeof row.residue === 'number') this.#accounted.add(row.residue);
   }
 
   #checkEntry(path: Path, entry: Entry): void {

@@ -14,7 +14,7 @@
  */
 import type { Effect, LinkId, Now, Pace, PathRange, PresenceWord, RemovalId, RequestId } from '../protocol/terms.ts';
 import { toByteString } from '../../crdts/bytes.ts';
-import { Clock } from '../../crdts/clock.ts';
+import { Clock, dotCountOf } from '../../crdts/clock.ts';
 import type { Actor, Dot } from '../../crdts/dot.ts';
 import { type Edit, Engine, isDamage } from '../../crdts/engine.ts';
 import { HearsayError } from '../../crdts/error.ts';
@@ -131,6 +131,7 @@ export class Replica implements ReplicaCore {
     this.engine = new Engine(store, {
       changed: (path, before, after) => this.#onChanged(path, before, after),
       learned: (actor, from, to) => this.#onLearned(actor, from, to),
+      completed: (news) => this.#onCompleted(news),
       floorRaised: (actor, n) => this.#onFloorRaised(actor, n),
       damaged: (path) => this.#contents.guard.damaged(path),
     });
@@ -418,7 +419,19 @@ export class Replica implements ReplicaCore {
       if (link !== this.#source) link.untold.add(actor, from, to);
       sender.learned(this.#now);
     }
-    this.#ghosts.learned(actor, from, to, (peer) => this.#isLinked(peer));
+    for (const peer of this.#ghosts.clocks()) if (!this.#isLinked(peer)) peer.learned(actor, from, to);
+  }
+
+  /** As `#onLearned`, of many at once. */
+  #onCompleted(news: Clock): void {
+    this.#batches.isDirty = true;
+    this.#counts.learned += dotCountOf(news);
+    for (const { link, sender } of this.#peers.values()) {
+      link.peer.learnedAll(news);
+      if (link !== this.#source) link.untold.addAll(news);
+      sender.learned(this.#now);
+    }
+    for (const peer of this.#ghosts.clocks()) if (!this.#isLinked(peer)) peer.learnedAll(news);
   }
 
   #isLinked(peer: unknown): boolean {

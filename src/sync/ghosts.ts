@@ -12,7 +12,7 @@
  * Dropping too late costs 30 bytes; dropping too early, for a member that comes back from a backup, is healed by `alive`.
  */
 import { Clock, dotsOf } from '../../crdts/clock.ts';
-import type { Actor, Dot } from '../../crdts/dot.ts';
+import type { Dot } from '../../crdts/dot.ts';
 import type { Path } from '../../crdts/path.ts';
 import type { Entry, Row } from '../../crdts/record.ts';
 import type { Core, Now } from './core.ts';
@@ -247,8 +247,9 @@ export class Ghosts {
     if (newest !== undefined) this.#members.set(node, newest.peer);
   }
 
-  learned(actor: Actor, from: number, to: number, isLinked: (peer: PeerClock) => boolean): void {
-    for (const peer of this.#members.values()) if (!isLinked(peer)) peer.learned(actor, from, to);
+  /** The last clocks of members that are known: they have to be told when mine grows. */
+  clocks(): Iterable<PeerClock> {
+    return this.#members.values();
   }
 
   /** The last clock of a member that is known, whether it is connected or not. */

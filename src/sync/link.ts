@@ -29,6 +29,8 @@ export const CLOCK_BYTES_MAX = 8 * 1024 * 1024;
 
 /** Room for the head of a part, so that it stays below `FRAME_BYTES_MAX`. */
 const PART_BYTES_MAX = FRAME_BYTES_MAX - 64;
+/** An acknowledgement is never sent in parts: of my clock it tells so many intervals, of 25 bytes at worst. More go before it. */
+const ACK_INTERVALS_MAX = 2_000;
 
 /**
  * Of either kind, for all peers. While more is queued, leaves are sent nothing further: there may be hundreds, each may be anybody's, and what
@@ -249,6 +251,8 @@ export class Link {
 
   /** All messages up to number `upTo` are taken in, and durable with `batch`; refused: something of that last one was not. */
   acknowledge(shard: number, upTo: number, refused: boolean, batch: number): void {
+    const toldCount = this.untold.intervalCount + (this.#queue.at(-1)?.ack?.told.intervalCount ?? 0);
+    if (toldCount > ACK_INTERVALS_MAX) this.sayUntold(shard, batch);
     const last = this.#queue.at(-1);
     const ack = last?.batch === batch ? last.ack : null;
     if (ack !== null && !ack.refused && !refused) {

@@ -10,44 +10,8 @@
 import { Clock, type DotSet, gapsIn } from '../../crdts/clock.ts';
 import type { Actor } from '../../crdts/dot.ts';
 
-/**
- * Intervals of one actor that are taken in one by one. Each may move all that lie behind it, so that of two clocks with gaps
- * between each other's dots the time would grow with the square; more are merged in one pass, which costs as much as all there are.
- */
-const SINGLE_INTERVALS_MAX = 64;
-
-/** As `Clock.boundsOf` gives them: one behind the other, in order. Flat, since millions of them may come in one message. */
-type Bounds = readonly number[];
-
-/** What is in `all` and not in `less`; both are walked over once. */
-function difference(all: Bounds, less: Bounds): number[] {
-  const rest: number[] = [];
-  let at = 0;
-  for (let i = 0; i < all.length; i += 2) {
-    const to = all[i + 1] as number;
-    let next = all[i] as number;
-    while (at < less.length && (less[at + 1] as number) < next) at += 2;
-    for (let cut = at; cut < less.length && (less[cut] as number) <= to; cut += 2) {
-      if ((less[cut] as number) > next) rest.push(next, (less[cut] as number) - 1);
-      next = (less[cut + 1] as number) + 1;
-    }
-    if (next <= to) rest.push(next, to);
-  }
-  return rest;
-}
-
-/** Makes `clock` have these of the actor, and no others: the lists are gone through side by side, so that each comes last, where nothing has to move. */
-function replaceIn(clock: Clock, actor: Actor, one: Bounds, other: Bounds = []): void {
-  clock.remove(actor, 1, Number.MAX_SAFE_INTEGER);
-  for (let i = 0, j = 0; i < one.length || j < other.length; ) {
-    const isOne = j >= other.length || (i < one.length && (one[i] as number) < (other[j] as number));
-    const bounds = isOne ? one : other;
-    const at = isOne ? i : j;
-    clock.add(actor, bounds[at] as number, bounds[at + 1] as number);
-    if (isOne) i += 2;
-    else j += 2;
-  }
-}
+/** With more gaps than these between its dots, `ahead` is not what residue is made of. */
+const AHEAD_GAPS_MAX = 64;
 
 export class PeerClock implements DotSet {
   readonly #mine: Clock;
@@ -55,6 +19,8 @@ export class PeerClock implements DotSet {
   readonly behind = new Clock();
   /** Dots of the peer that I lack. */
   readonly ahead = new Clock();
+  /** The peer's whole clock, while `ahead` has many gaps. */
+  #cover: Clock | null = null;
 
   /** Starts out equal to `mine`, which is watched, not copied: call `learned` whenever it grows. */
   constructor(mine: Clock) {
@@ -81,34 +47,46 @@ export class PeerClock implements DotSet {
     this.ahead.remove(actor, from, to);
   }
 
+  learnedAll(news: Clock): void {
+    this.behind.addAll(news.minus(this.ahead));
+    this.ahead.removeAll(news);
+  }
+
   /** The peer's clock contains these dots, as is known from now on. */
-  gained(actor: Actor, from: number, to: number): void {
-    for (const gap of gapsIn(this.#mine, actor, from, to)) this.ahead.add(actor, gap.from, gap.to);
-    this.behind.remove(actor, from, to);
-  }
-
   gainedAll(clock: Clock): void {
-    for (const actor of clock.actors()) {
-      if (clock.boundsOf(actor).length > 2 * SINGLE_INTERVALS_MAX) this.#gainedMany(actor, clock.boundsOf(actor));
-      else for (const { from, to } of clock.intervalsOf(actor)) this.gained(actor, from, to);
-    }
+    if (clock.isEmpty) return;
+    this.ahead.addAll(clock.minus(this.#mine));
+    this.behind.removeAll(clock);
+    this.#cover?.addAll(clock);
   }
 
-  #gainedMany(actor: Actor, gained: Bounds): void {
-    // Its own list is emptied before it is filled again, which must not be the one that is read.
-    const ahead = this.ahead.boundsOf(actor).slice();
-    replaceIn(this.ahead, actor, difference(difference(gained, this.#mine.boundsOf(actor)), ahead), ahead);
-    replaceIn(this.behind, actor, difference(this.behind.boundsOf(actor), gained));
+  /**
+   * All of `ahead`, and nothing that the peer lacks, in few intervals; to be read at once. Of its 1–9 I may have been sent 2, 4 and 6, since the
+   * others were replaced: `ahead` falls into a piece for each, and this stays 1–9.
+   */
+  get cover(): Clock {
+    const { ahead } = this;
+    if (ahead.intervalCount - ahead.actorCount <= AHEAD_GAPS_MAX) {
+      this.#cover = null;
+      return ahead;
+    }
+    if (this.#cover === null) {
+      this.#cover = this.#mine.minus(this.behind);
+      this.#cover.addAll(ahead);
+    }
+    return this.#cover.intervalCount < ahead.intervalCount ? this.#cover : ahead;
   }
 
   /** The peer's clock is mine, as it is now. */
   replaceByMine(): void {
+    this.#cover = null;
     this.behind.clear();
     this.ahead.clear();
   }
 
   /** The peer's clock is exactly `entries` as far as actors for which `isMeant` are concerned. */
   replace(entries: Clock, isMeant: (actor: Actor) => boolean): void {
+    this.#cover = null;
     for (const clock of [this.behind, this.ahead]) {
       for (const actor of [...clock.actors()]) if (isMeant(actor)) clock.remove(actor, 1, Number.MAX_SAFE_INTEGER);
     }

@@ -192,7 +192,7 @@ export class Sender {
   acknowledged(upTo: number, isRefused: boolean, now: Now): void {
     const { peer } = this.#link;
     for (const { dots, target } of this.#outbox.acknowledged(upTo, isRefused)) {
-      dots.forEach((actor, from, to) => peer.gained(actor, from, to));
+      peer.gainedAll(dots);
       if (target !== null) this.#completed(target, now);
     }
     if (isRefused) this.#abandon(now);
@@ -201,13 +201,14 @@ export class Sender {
   }
 
   #completed(target: Clock, now: Now): void {
-    const { peer } = this.#link;
+    const gained = new Clock();
     const { role, identity } = this.#core;
     // ⚑ leaf-own: a leaf completes for its own actors only. What it holds of others has been sent and acknowledged dot by dot.
     target.forEach((actor, from, to) => {
-      if (role === 'member' || identity.isOwn(actor)) peer.gained(actor, from, to);
+      if (role === 'member' || identity.isOwn(actor)) gained.add(actor, from, to);
       else this.#walked.add(actor, from, to);
     });
+    this.#link.peer.gainedAll(gained);
     this.#core.count('round: completed');
     this.#refusals = 0;
     this.#changedMax = CHANGED_PATHS;

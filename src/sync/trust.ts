@@ -51,7 +51,7 @@ export class MemberTrust implements Trust {
 
   join(records: readonly SentRecord[]): void {
     const { peer } = this.#link;
-    this.#core.engine.receive(records, peer, peer.ahead);
+    this.#core.engine.receive(records, peer, peer.cover);
   }
 
   scopeOf(scope: Clock): Clock {

@@ -57,9 +57,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     rule: 'residue',
     without: 'what a record covered before is kept when more comes',
-    patches: [
-      patch('crdts/engine.ts', 'own.contains(more) ? residue : this.#sum(more, own.minus(this.clock))', 'more'),
-    ],
+    patches: [patch('crdts/engine.ts', 'own.contains(more) ? residue : this.#sum(more, this.#lacking(own))', 'more')],
   },
   {
     rule: 'residue',
@@ -265,8 +263,8 @@ export const MUTANTS: readonly Mutant[] = [
       ),
       patch(
         'src/sync/sender.ts',
-        "if (role === 'member' || identity.isOwn(actor)) peer.gained(actor, from, to);",
-        "if (role === 'member' || identity !== null) peer.gained(actor, from, to);",
+        "if (role === 'member' || identity.isOwn(actor)) gained.add(actor, from, to);",
+        "if (role === 'member' || identity !== null) gained.add(actor, from, to);",
       ),
     ],
   },
@@ -730,7 +728,7 @@ export const MUTANTS: readonly Mutant[] = [
     patches: [
       patch(
         'crdts/engine.ts',
-        'return earlier === null ? own : this.#sum(own, earlier.minus(this.clock));',
+        'return earlier === null ? own : this.#sum(own, this.#lacking(earlier));',
         'return own;',
       ),
     ],
