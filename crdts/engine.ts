@@ -197,13 +197,20 @@ export class Engine extends Records {
   residueOf(row: Row, path: Path): Clock | null {
     const own = this.ownResidueOf(row);
     const earlier = this.#earlier.at(path);
-    return earlier === null ? own : this.#sum(own, this.#lacking(earlier));
+    return earlier === null ? own : this.#sum(own, this.#lackingBeside(row, earlier));
   }
 
   /** As `residueOf`, of what is kept with the row itself. */
   ownResidueOf(row: Row): Clock | null {
     const residue = this.#unmelted(row.residue);
-    return residue && this.#lacking(residue);
+    return residue && this.#lackingBeside(row, residue);
+  }
+
+  /** ⚑ omitted: none of the row's own dots. Who is sent one without its payload would count it as replaced. */
+  #lackingBeside({ entries }: Row, residue: Clock): Clock {
+    const lacking = this.#lacking(residue);
+    for (const { actor, n } of entries) lacking.remove(actor, n);
+    return lacking;
   }
 
   /** During a first fetch the clock has a gap for each event that was replaced: no residue may get a piece for each of them. */
@@ -360,7 +367,7 @@ export class Engine extends Records {
    * replaced them may lie in `told` and not in my clock. ⚑ dead-covered: so these records cover it as residue.
    */
   removeDeadBetween(start: Path, end: Path, dead: Clock, told: Clock): void {
-    const beyond = this.#lacking(told);
+    const beyond = told.minus(this.clock);
     for (const [path, row] of this.rows(start, end)) {
       const entries = row.entries.filter(({ kind, actor, n }) => kind !== 'live' || !dead.has(actor, n));
       if (entries.length === row.entries.length) continue;

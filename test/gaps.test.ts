@@ -100,3 +100,14 @@ test.each([
   expect(Math.max(...world.sent.map(({ bytes }) => bytes.length))).toBeLessThanOrEqual(FRAME_BYTES_MAX);
   expect([a.data.register('key').get(), b.replica.engine.clock.contains(learned), a.closed]).toEqual([1, true, []]);
 });
+
+test('[omitted] residue that is handed on names no dot of its own record, however many gaps the clock has', () => {
+  const { data, replica } = new World().node('a');
+  const { engine } = replica;
+  for (let i = 0; i < 200; i++) data.register(`key${i >> 1}`).set(i);
+  engine.widen([''], () => false);
+  const covered = [...engine.rows('', PATHS_END)].flatMap(([path, row]) =>
+    row.entries.map(({ actor, n }) => engine.residueOf(row, path)?.has(actor, n)),
+  );
+  expect(new Set(covered)).toEqual(new Set([false]));
+});

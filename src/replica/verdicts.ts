@@ -15,7 +15,7 @@
  * Beside it stands what status tells of each: bytes, and when the two were equal last. All of it is kept for members of the
  * table alone, so it is bounded by them.
  */
-import { type Effect, type LinkStatus, type Now, type PeerReport, type SyncState } from '../protocol/terms.ts';
+import type { Effect, LinkStatus, Now, PeerReport, SyncState } from '../protocol/terms.ts';
 import type { Core } from '../sync/core.ts';
 import { dotCountOf } from '../../crdts/clock.ts';
 import type { Link } from '../sync/link.ts';

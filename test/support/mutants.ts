@@ -728,7 +728,7 @@ export const MUTANTS: readonly Mutant[] = [
     patches: [
       patch(
         'crdts/engine.ts',
-        'return earlier === null ? own : this.#sum(own, this.#lacking(earlier));',
+        'return earlier === null ? own : this.#sum(own, this.#lackingBeside(row, earlier));',
         'return own;',
       ),
     ],
