@@ -137,7 +137,15 @@ describe('testConvergence', () => {
   test.each(Object.keys(PROFILES) as ProfileName[])(
     'finds nothing wrong with what is right, whatever happens to disks and members: %s',
     (profile) => {
-      for (const replicas of [1, 3, 4]) testConvergence({ ...booking, profile, replicas, runs: runs(4) });
+      for (const replicas of [1, 3, 4]) testConvergence({ ...booking, profile, replicas, runs: runs(4), seed: 1 });
     },
   );
+
+  // A fault of the store, named in docs/CONSISTENCY.md.
+  test('finds that a session may miss a write while two parts of a new cluster first meet', () => {
+    const message = messageOf(() =>
+      testConvergence({ ...booking, profile: 'sessions', replicas: 4, runs: 1, seed: 484 }),
+    );
+    expect(message).toContain('which it has read');
+  });
 });
