@@ -36,10 +36,11 @@ export class SecondHop {
     this.#caughtUp.add(link);
   }
 
-  /** Of the records that have come over `from`, those that go on over `to`. */
+  /** Of the records that have come over `from`, those that go on over `to`. A leaf's go to everybody anyway. */
   passedOn(records: readonly SentRecord[], from: Link, to: Link): readonly SentRecord[] {
+    if (from.info?.role !== 'member') return [];
     const { identity } = this.#core;
-    const source = from.info?.node ?? '';
+    const source = from.info.node;
     const heard = this.#heard.get(to);
     if (heard === undefined || heard.has(source) || !this.#caughtUp.has(from)) return [];
     const between = [...heard].filter((node) => this.#heard.get(from)?.has(node) ?? true).sort();

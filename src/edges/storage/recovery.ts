@@ -34,7 +34,8 @@ export function noteOf(tree: Tree): LogNote | null {
 }
 
 /**
- * Leaves `files` open where it returns a log; else the tree has everything. Throws `PageDamaged`, `StorageTorn`, and as the tree does; nothing is lost by it.
+ * undefined: the tree has everything. `files` are the caller's to close, also after a throw.
+ * Throws `PageDamaged`, `StorageTorn`, and as the tree does; nothing is lost by it.
  */
 export async function takeOver(dir: string, tree: Tree, files: LogFiles): Promise<LeftLog | undefined> {
   const note = noteOf(tree);
@@ -45,16 +46,11 @@ export async function takeOver(dir: string, tree: Tree, files: LogFiles): Promis
     await empty(tree, files, note, logged);
     return undefined;
   }
-  try {
-    await files.open();
-    for (const turn of [0, 1] as const) await files.cut(turn, ends[turn]?.end ?? 0);
-    await syncBoth(files);
-    // ⚑ old-builds: the tree has the format of this build before the log has a frame of it.
-    await tree.write([], note);
-  } catch (error) {
-    await files.close();
-    throw error;
-  }
+  await files.open();
+  for (const turn of [0, 1] as const) await files.cut(turn, ends[turn]?.end ?? 0);
+  await syncBoth(files);
+  // ⚑ old-builds: the tree has the format of this build before the log has a frame of it.
+  await tree.write([], note);
   const turn = ends[0]?.number === last ? 0 : 1;
   return { run: note.run, has: note.has, entries, last, turn, at: ends[turn]?.end ?? 0 };
 }
