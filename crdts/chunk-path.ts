@@ -2,6 +2,7 @@
  * Where the chunks of a document lie: in fields of the map at its place, beside whatever else that has.
  *
  *     text(note) m text(~doc:yjs:a0K3x9f2Qca0.7) r      a chunk of the Yjs document "note", in slot 7 of one who has written it
+ *     text(note) m text(~doc:yjs:~root) r               its root marker, which only a delete removes
  */
 import { fieldPrefix, type Path, typed } from './path.ts';
 
@@ -17,6 +18,26 @@ export const chunksPrefix = (map: Path, kind: string): Path => `${map}${MARK}${k
 /** `writer`: text that nobody else has. */
 export const slotPath = (map: Path, kind: string, writer: string, slot: number): Path =>
   typed(fieldPrefix(map, `${CHUNKS}${kind}:${writer}.${slot.toString(36)}`), 'register');
+
+/**
+ * A record that describes a document and holds none of its content.
+ *
+ * `root`: written with the first change. Compaction leaves it in place, so its removal means that the document was deleted. It sorts after all other
+ * records of the document, so a delete that proceeds in slices removes it last. `history`: compaction must keep deleted content.
+ */
+export type Marker = 'root' | 'history';
+
+/** `start`: the document's `chunksPrefix`. */
+export const markerPath = (start: Path, marker: Marker): Path => typed(`${start}~${marker}\0`, 'register');
+
+export const isMarker = (start: Path, path: Path): boolean => path[start.length] === '~';
+
+/** The `chunksPrefix` of the document that `path` belongs to; null if it belongs to none. */
+export function documentOf(path: Path): Path | null {
+  const place = documentsAt(path);
+  const end = place === null ? -1 : path.indexOf(':', place.length);
+  return end < 0 ? null : path.slice(0, end + 1);
+}
 
 /**
  * What the paths of all documents at a place begin with, where `path` is that of a chunk there; else null. It is asked of every record on its

@@ -12,19 +12,22 @@
  * between stays.
  */
 import { Reader, Writer } from './bytes.ts';
-import { chunksPrefix, kindOfField, slotPath } from './chunk-path.ts';
+import { chunksPrefix, isMarker, kindOfField, type Marker, markerPath, slotPath } from './chunk-path.ts';
 import { HearsayError } from './error.ts';
 import type { Host, Place } from './handles.ts';
-import { endOfPrefix, fieldPrefix, type Path, typed } from './path.ts';
+import { fieldPrefix, type Path, typed } from './path.ts';
 import { type Entry, liveEntries, NO_BYTES } from './record.ts';
 import type { Edit } from './records.ts';
 import { wallMsOf } from './timestamp.ts';
 import { addChunk, replaceChunks } from './types/chunks.ts';
-import { decodeValue } from './types/register.ts';
+import { decodeValue, removeRecord } from './types/register.ts';
 import { crc32 } from './crc32.ts';
 
 /** Longer ones are kept in parts of this length: escaped, a value has twice as many bytes at worst, and no more than 1 MiB. */
 const PART_BYTES = 500_000;
+
+/** The timestamp of an event that is only being tried out (src/store/draft.ts). */
+const DRAFT_TIME = Number.MAX_SAFE_INTEGER;
 
 /** What a log keeps of one event: a chunk, or a part of one. */
 interface Part {
@@ -40,6 +43,8 @@ export interface Chunk {
   readonly bytes: Uint8Array;
   /** Wall time at which it was written, by the clock of who did. */
   readonly timeMs: number;
+  /** The store has not accepted it yet and may refuse it: it is in an open batch, or on its way to the leader tab. Its names will change. */
+  readonly isDraft: boolean;
   /** Where it is kept; for `replace`. */
   readonly parts: readonly Part[];
 }
@@ -118,20 +123,39 @@ export class DocumentLog<W> {
   }
 
   *#records(fields: Iterable<string> | undefined): Iterable<readonly [Path, readonly Entry[]]> {
-    if (fields === undefined) return yield* this.#host.scan(this.#start, endOfPrefix(this.#start));
+    // Markers sort after all chunks.
+    if (fields === undefined) return yield* this.#host.scan(this.#start, markerPath(this.#start, 'history'));
     for (const field of fields) {
       const path = typed(fieldPrefix(this.#map, field), 'register');
-      if (path.startsWith(this.#start)) yield [path, this.#host.entries(path)];
+      if (path.startsWith(this.#start) && !isMarker(this.#start, path)) yield [path, this.#host.entries(path)];
     }
   }
 
-  /** Adds a change. */
-  append(bytes: Uint8Array): W {
-    return this.#host.write(this.#additions(bytes));
+  /** The names of the events that have set a marker; null for a draft. Empty if the marker is not set. */
+  marks(marker: Marker): (string | null)[] {
+    const entries = liveEntries(this.#host.entries(markerPath(this.#start, marker)), 0);
+    return entries.map(({ actor, n, time }) => (time === DRAFT_TIME ? null : actor + n));
   }
 
-  /** Puts `bytes` in the place of chunks that were read, and whose changes it has. */
-  replace(read: Iterable<Pick<Chunk, 'parts'>>, bytes: Uint8Array): W {
+  mark(marker: Marker): W {
+    return this.#host.write([this.#marking(marker)]);
+  }
+
+  unmark(marker: Marker): W {
+    return this.#host.write([removeRecord(markerPath(this.#start, marker))]);
+  }
+
+  #marking(marker: Marker): Edit {
+    return addChunk(markerPath(this.#start, marker), NO_BYTES);
+  }
+
+  /** Adds a change. `markers` are set in the same write, as its first events. */
+  append(bytes: Uint8Array, markers: readonly Marker[] = []): W {
+    return this.#host.write(this.#additions(bytes, markers));
+  }
+
+  /** Puts `bytes` in the place of chunks that were read, and whose changes it has. `markers`: as for `append`. */
+  replace(read: Iterable<Pick<Chunk, 'parts'>>, bytes: Uint8Array, markers: readonly Marker[] = []): W {
     const names = new Map<Path, Set<string>>();
     for (const { parts } of read) {
       for (const { path, name } of parts) {
@@ -140,14 +164,14 @@ export class DocumentLog<W> {
         else inSlot.add(name);
       }
     }
-    const edits = this.#additions(bytes);
+    const edits = this.#additions(bytes, markers);
     for (const [path, replaced] of names) edits.push(replaceChunks(path, replaced));
     // These are free now.
     this.#slot = 0;
     return this.#host.write(edits);
   }
 
-  #additions(bytes: Uint8Array): Edit[] {
+  #additions(bytes: Uint8Array, markers: readonly Marker[]): Edit[] {
     const crc = crc32(bytes);
     const count = Math.max(1, Math.ceil(bytes.length / PART_BYTES));
     const edits = Array.from({ length: count }, (_, index) => {
@@ -158,7 +182,7 @@ export class DocumentLog<W> {
       return addChunk(this.#freeSlot(), writer.finish());
     });
     this.written = edits.map(({ path }) => path);
-    return edits;
+    return [...markers.map((marker) => this.#marking(marker)), ...edits];
   }
 
   /** Of its own slots the next one that has nothing in it. */
@@ -181,7 +205,7 @@ export const documentKinds = (place: Place<unknown>): Set<string> =>
 interface Piece {
   readonly part: Part;
   readonly bytes: Uint8Array;
-  readonly timeMs: number;
+  readonly time: number;
   /** Of the whole chunk: the same for all its parts. */
   readonly crc: number;
   readonly length: number;
@@ -200,7 +224,7 @@ function pieceOf(path: Path, { actor, n, time, body }: Entry): Piece | null {
     return {
       part,
       bytes: reader.bytes(reader.left),
-      timeMs: wallMsOf(time),
+      time,
       crc,
       length,
       whole: `:${crc}:${length}`,
@@ -226,8 +250,8 @@ function joined(pieces: readonly Piece[]): Uint8Array {
 
 /** null: it is not as it was written. */
 function chunkOf(pieces: readonly Piece[], bytes: Uint8Array): Chunk | null {
-  const [{ part, crc, length, whole, timeMs }] = pieces as [Piece];
+  const [{ part, crc, length, whole, time }] = pieces as [Piece];
   if (bytes.length !== length || crc32(bytes) !== crc) return null;
   const id = pieces.length === 1 ? part.name + whole : whole;
-  return { id, bytes, timeMs, parts: pieces.map((piece) => piece.part) };
+  return { id, bytes, timeMs: wallMsOf(time), isDraft: time === DRAFT_TIME, parts: pieces.map((piece) => piece.part) };
 }

@@ -135,9 +135,10 @@ describe('a document of another library', () => {
     const [name = ''] = [...store.map('note').keys()];
     await other
       .map('note')
-      .set(name, [...other.map('note').keys()].map((each) => other.map('note').get(each)).at(-1) as Uint8Array);
+      .set(name, [...other.map('note').keys()].map((each) => other.map('note').get(each)).at(-2) as Uint8Array);
     expect((await other.import(items)).written).toBe(1);
-    expect((await other.import(items)).unchanged).toBe(1);
+    // The chunk and the root marker.
+    expect((await other.import(items)).unchanged).toBe(2);
     const doc = new Y.Doc();
     new HearsayProvider(other, 'note', doc).destroy();
     expect(doc.getText('text').toJSON()).toBe('Tea or milk');

@@ -114,6 +114,39 @@ describe('presence', () => {
     for (const each of [here, other]) each.close();
   });
 
+  test('keeps a cursor whose tab is hidden and runs no interval timers', async () => {
+    const store = await openStore();
+    vi.useFakeTimers();
+    const intervals = vi.spyOn(globalThis, 'setInterval').mockImplementation(() => 0 as never);
+    const hidden = new HearsayProvider(store, 'note', new Y.Doc());
+    hidden.awareness.setLocalState({ name: 'Ann' });
+    intervals.mockRestore();
+    const { awareness } = new HearsayProvider(store, 'note', new Y.Doc());
+    // A reader has no state of its own to repeat.
+    awareness.setLocalState(null);
+    vi.advanceTimersByTime(100);
+    const removed: number[] = [];
+    awareness.on('change', (change: { removed: number[] }) => removed.push(...change.removed));
+    vi.advanceTimersByTime(120_000);
+    expect([removed, awareness.getStates().get(hidden.doc.clientID)]).toEqual([[], { name: 'Ann' }]);
+    expect(awareness.meta.get(hidden.doc.clientID)?.lastUpdated).toBe(Date.now());
+  });
+
+  test('shows a cursor again at once after the back button', async () => {
+    const store = await openStore();
+    const page = new EventTarget();
+    vi.useFakeTimers();
+    const { awareness } = new HearsayProvider(store, 'note', new Y.Doc());
+    vi.stubGlobal('addEventListener', page.addEventListener.bind(page));
+    new HearsayProvider(store, 'note', new Y.Doc()).awareness.setLocalState({ name: 'Ann' });
+    vi.unstubAllGlobals();
+    vi.advanceTimersByTime(100);
+    const sizes = ['pagehide', 'pageshow'].map(
+      (type) => page.dispatchEvent(new Event(type)) && awareness.getStates().size,
+    );
+    expect(sizes).toEqual([1, 2]);
+  });
+
   test('takes no more than a few kilobytes, and nothing that is no value', async () => {
     const store = await openStore();
     const [here, other] = [presence<string>(store, 'note'), presence<string>(store, 'note')];

@@ -86,6 +86,7 @@ export class PageStore extends Handles<Write> implements Shown {
 
   async flush(): Promise<void> {
     if (this.#at.elsewhere === null) this.#at.open();
+    this.#at.emitter.emitSafely('flushing');
     await this.#at.flush();
   }
 
@@ -99,14 +100,21 @@ export class PageStore extends Handles<Write> implements Shown {
   }
 
   async refresh(key: string, options: RefreshOptions = {}): Promise<Replication> {
-    return this.#at.wherever((store, given) => store.refresh(key, given), 'refresh', options, key);
+    return this.#catchUp(this.#at.wherever((store, given) => store.refresh(key, given), 'refresh', options, key));
+  }
+
+  /** Open documents apply what has arrived before the caller continues. */
+  async #catchUp<Result>(arrival: Promise<Result>): Promise<Result> {
+    const result = await arrival;
+    this.#at.emitter.emitSafely('caughtUp');
+    return result;
   }
 
   async session({ token, timeoutMs, signal, ...options }: SessionOptions = {}): Promise<Session> {
     const caughtUp = async (store: Store, given: SyncedOptions): Promise<void> => {
       await store.session({ ...given, token });
     };
-    await this.#at.wherever(caughtUp, 'catchUp', { timeoutMs, signal }, token);
+    await this.#catchUp(this.#at.wherever(caughtUp, 'catchUp', { timeoutMs, signal }, token));
     return new Session(this.#at.host, this.#demandOf(options), async () => {
       await this.flush();
       return this.#at.wherever(async (store) => (await store.session()).token(), 'sessionToken');
@@ -191,7 +199,8 @@ export class PageStore extends Handles<Write> implements Shown {
 
   async synced(options: SyncedOptions = {}): Promise<void> {
     if (this.#at.store === null) await this.flush();
-    return this.#at.wherever((store, given) => store.synced(given), 'synced', options);
+    else this.#at.emitter.emitSafely('flushing');
+    return this.#catchUp(this.#at.wherever((store, given) => store.synced(given), 'synced', options));
   }
 
   get isReady(): boolean {

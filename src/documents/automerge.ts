@@ -8,10 +8,14 @@
  * `note.value` is a document of Automerge: its history, cursors, marks and conflicts are had by Automerge's own functions.
  */
 import * as Automerge from '@automerge/automerge';
-import { concat } from '../../crdts/bytes.ts';
+import { DocumentLog } from '../../crdts/document-log.ts';
 import { HearsayError } from '../../crdts/error.ts';
 import { Emitter } from '../store/emitter.ts';
-import { type DocumentStore, Keeper, type Library, type Rest } from './keeper.ts';
+import { AutomergeLibrary } from './automerge-library.ts';
+import { Keeper } from './keeper.ts';
+import type { DocumentStore } from './library.ts';
+
+const KIND = 'automerge';
 
 export interface DocumentEvents<T> {
   /** Somebody has deleted it. Who changes it here brings all of it back: an app may rather close it. */
@@ -37,11 +41,13 @@ export class AutomergeDocument<T> {
   constructor(store: DocumentStore, key: string) {
     this.key = key;
     this.#library = new AutomergeLibrary<T>({
-      told: () => this.#tell(),
+      applied: () => this.#tell(),
       changed: () => this.#keeper.changed(),
       deleted: () => this.#emitter.emitSafely('deleted'),
+      stored: () => Array.from(new DocumentLog(store.key(key), KIND).chunks(), ({ bytes }) => bytes),
     });
-    this.#keeper = new Keeper(store, key, 'automerge', this.#library, (error) => this.#failed(error));
+    // Errors from loading are reported once the caller has had a chance to listen.
+    this.#keeper = new Keeper(store, key, KIND, this.#library, (error) => queueMicrotask(() => this.#failed(error)));
   }
 
   /** A listener that changes it lets others see the newest value last. */
@@ -57,8 +63,8 @@ export class AutomergeDocument<T> {
   }
 
   #failed(error: Error): void {
-    if (this.#emitter.count('error') > 0) this.#emitter.emit('error', error);
-    else console.warn(`the document ${this.key}:`, error);
+    if (this.#emitter.count('error') > 0) this.#emitter.emitSafely('error', error);
+    else console.warn(`hearsay: document ${this.key}:`, error);
   }
 
   /** As it is now; it never changes, `change` makes another. */
@@ -76,12 +82,22 @@ export class AutomergeDocument<T> {
     if (this.#keeper.isClosed)
       throw new HearsayError('StorageClosed', `the document ${this.key} is closed: open it again`);
     const before = this.value;
-    this.#library.change(make);
+    this.#library.update(make);
     if (this.value !== before) {
       this.#keeper.changed();
       this.#tell();
     }
     return this.value;
+  }
+
+  /**
+   * Gives an empty document its first content. Returns false, and does nothing, if the document is not empty. Devices that seed equal content
+   * concurrently end up with one copy, so their later edits merge in the same lists and maps.
+   */
+  seed(content: T & object): boolean {
+    if (Automerge.getHeads(this.value).length > 0 || !this.#keeper.isEmpty) return false;
+    if (Object.keys(content).length > 0) this.update((doc) => Automerge.applyChanges(doc, [seedChange(content)])[0]);
+    return true;
   }
 
   /** Calls back with each new value, from here or elsewhere. Returns what ends it. */
@@ -100,7 +116,7 @@ export class AutomergeDocument<T> {
     return this;
   }
 
-  /** Resolves once all that was changed here is durable. */
+  /** Resolves once all local changes so far are durable. Rejects if the store refuses one; a later call or change tries again. */
   saved(): Promise<void> {
     return this.#keeper.saved();
   }
@@ -111,76 +127,15 @@ export class AutomergeDocument<T> {
   }
 }
 
-class AutomergeLibrary<T> implements Library {
-  doc: Automerge.Doc<T> = Automerge.init<T>();
-  readonly #told: () => void;
-  readonly #changed: () => void;
-  readonly deleted: () => void;
-  #isApplying = false;
-  #isWaiting = false;
-  /** What was stored of it, or came from there. */
-  #heads: Automerge.Heads = [];
-
-  /** `told`: others have changed it. `changed`: there is something to be stored. */
-  constructor({ told, changed, deleted }: Record<'told' | 'changed' | 'deleted', () => void>) {
-    this.deleted = deleted;
-    this.#told = told;
-    this.#changed = changed;
-  }
-
-  apply(change: Uint8Array): void {
-    // Something that was taken in here by another way may wait for what comes now, and is in no log yet.
-    if (!this.#isApplying) this.#isWaiting = Automerge.getMissingDeps(this.doc, []).length > 0;
-    this.#isApplying = true;
-    const isClean = !this.#isWaiting && isSame(Automerge.getHeads(this.doc), this.#heads);
-    this.change((doc) => Automerge.loadIncremental(doc, change));
-    if (isClean) this.#heads = Automerge.getHeads(this.doc);
-  }
-
-  /** Automerge refuses a document from which somebody has made another, and not handed that back: then this goes on from what it shows. */
-  change(make: (doc: Automerge.Doc<T>) => Automerge.Doc<T>): void {
-    try {
-      this.doc = make(this.doc);
-    } catch (error) {
-      if (!(error instanceof RangeError && /outdated|out of date/.test(error.message))) throw error;
-      this.doc = make(Automerge.clone(this.doc));
-    }
-  }
-
-  applied(): void {
-    this.#isApplying = false;
-    if (this.#isWaiting) this.#changed();
-    this.#told();
-  }
-
-  takeChanges(): readonly Uint8Array[] {
-    const heads = Automerge.getHeads(this.doc);
-    if (isSame(heads, this.#heads)) return [];
-    const changes = Automerge.saveSince(this.doc, this.#heads);
-    this.#heads = heads;
-    return [changes];
-  }
-
-  whole(): Uint8Array {
-    return Automerge.save(this.doc);
-  }
-
-  compare(changes: readonly Uint8Array[]): Rest {
-    let stored = Automerge.init<T>();
-    for (const change of changes) stored = Automerge.loadIncremental(stored, change);
-    const isBroken = Automerge.getMissingDeps(stored, []).length > 0;
-    const isAll = isSame(Automerge.getHeads(stored), Automerge.getHeads(this.doc));
-    Automerge.free(stored);
-    if (!isBroken) return isAll ? 'all' : 'less';
-    // What waits here as well nobody here can help.
-    return Automerge.getMissingDeps(this.doc, []).length === 0 ? 'broken' : 'all';
-  }
-
-  /** It reads several one behind the other as well. */
-  merge(changes: readonly Uint8Array[]): Uint8Array {
-    return concat(changes);
-  }
+/** A change that is identical wherever it is made: it has no time, and its actor is derived from its content. */
+function seedChange(content: object): Automerge.Change {
+  const changeBy = (actor: string): Automerge.Change => {
+    const doc = Automerge.change(
+      Automerge.init<object>({ actor }),
+      { time: 0 },
+      (draft) => void Object.assign(draft as object, content),
+    );
+    return Automerge.getLastLocalChange(doc) as Automerge.Change;
+  };
+  return changeBy(Automerge.decodeChange(changeBy('00')).hash.slice(0, 32));
 }
-
-const isSame = (a: Automerge.Heads, b: Automerge.Heads): boolean =>
-  a.length === b.length && a.every((head) => b.includes(head));

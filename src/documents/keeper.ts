@@ -1,325 +1,434 @@
 /**
- * Keeps a document that a library has in memory, and its log in the store, at one: the same for every library.
+ * Keeps a library's in-memory document and its log in the store equal. It works the same way for every library.
  *
- *     changed here ──▶ after this turn: one chunk more ──▶ now and then: several chunks become one
- *     a chunk more in the log, from wherever ──▶ the library takes it in
+ *     a local change ──▶ after this turn: one more chunk ──▶ now and then: compaction (compaction.ts)
+ *     one more chunk in the log, from anywhere ──▶ the library applies it
  *
- * Which become one: the small ones, as soon as there are many, as in a log-structured merge tree. So each byte is written again a few times in the
- * life of a document, whatever its length. Where all would, the library says what it has now, which leaves out what was deleted.
+ * A change refers to earlier ones, so it is readable only if the log has everything that the document has. The keeper holds that invariant:
  *
- * Always true: the library has all that the log had when it was last read, so what it says stands for that, and for nothing that came later. And
- * what is written can be read: where the document was deleted meanwhile, all of it is written again, and not a change of what is not there.
+ * - A change stays in memory until it is durable. If the store refuses it, it is written again before the next one.
+ * - Compaction replaces only chunks that the library has applied.
+ * - A delete removes the document's root marker. From then on the document is *detached*: its next write is the whole document, with a new marker.
+ *   A document from a release without markers is detached too.
  *
- * Whoever deletes it removes what he has seen. A change that somebody made at the same moment stays, and builds upon what is gone. So when others
- * have taken something out of the log, it is read anew after a while, to see whether it still says everything: mostly they have made it fewer.
+ * Only local changes and deletes cause writes. Applying a chunk never does, so idle editors cannot keep each other busy.
  */
-import type { Handles } from '../../crdts/handles.ts';
-import type { Path } from '../../crdts/path.ts';
+import type { Marker } from '../../crdts/chunk-path.ts';
+import { type Chunk, DocumentLog } from '../../crdts/document-log.ts';
 import { idle, soon, type Timer } from '../edges/timers.ts';
 import type { Write } from '../node/write.ts';
 import type { Watch } from '../store/watch.ts';
-import { type Chunk, DocumentLog } from '../../crdts/document-log.ts';
+import { bytesOf, CHUNKS_MAX, chunksToMerge, isWasteful } from './compaction.ts';
+import type { DocumentStore, Library } from './library.ts';
 
-/** What a library does with documents. */
-export interface Library {
-  /** Takes in what others have changed, in any order, also what it has already. Throws for what is none of its changes. */
-  apply(change: Uint8Array): void;
-  /** What was changed here since this was last asked: several where they are made to one only slowly. */
-  takeChanges(): readonly Uint8Array[];
-  /** All that it has, as one change. */
-  whole(): Uint8Array;
-  /** Several changes as one. */
-  merge(changes: readonly Uint8Array[]): Uint8Array;
-  /** It was given all that had come together. */
-  applied(): void;
-  /** The document was deleted. What is changed in it from now on brings all of it back. */
-  deleted(): void;
-  /** What one would have who had these changes alone. Without it, a change that is made while others delete the document may be lost. */
-  compare?(changes: readonly Uint8Array[]): Rest;
-}
-
-/** `all`: what is here. `less`: the document was deleted, and somebody has begun anew. `broken`: changes of what is gone. */
-export type Rest = 'all' | 'less' | 'broken';
-
-/** Where documents are kept: what `open` gives, in Node and in a page. */
-export interface DocumentStore extends Handles<Write> {
-  watch(prefix: string): Watch;
-  on(name: 'closing', listener: () => void): unknown;
-  off(name: 'closing', listener: () => void): unknown;
-}
-
-/** So many chunks are made fewer. Each costs some microseconds when the document is opened, and some 100 bytes. */
-const CHUNKS_MAX = 32;
-/** So many of the smallest become one at least. A larger one goes with them if they have together this share of its bytes. */
-const CHUNKS_MIN = CHUNKS_MAX / 2;
-const SHARE_MIN = 0.5;
-
-/** Names of chunks, most of them replaced long ago, that who only reads keeps in mind. */
+/** A keeper that only reads prunes its names of replaced chunks at this number. */
 const READ_MAX = 10_000;
-
-/** Of what the store refuses, so many changes are kept as they are. */
+/** More refused changes than this are merged into one. */
 const UNWRITTEN_MAX = 8;
 
-/** ms after others have taken something out of the log. They may be about to put in what it stood for; and of several who look, one is first. */
-const DOUBT_MS = { least: 500, most: 1_500 } as const;
-/** To read a long document anew takes its time: at most this share of all. */
-const DOUBT_SHARE = 0.02;
+/** The wait before a detached document is compared with its log. Another replica may be about to restore it; the spread lets one editor go first. */
+const COMPARE_MS = { least: 500, most: 1_500 } as const;
+/** A comparison loads the whole log, so comparisons may take at most this share of the time. */
+const COMPARE_SHARE = 0.02;
 
-/** Its disk is behind: by then it has taken some megabytes. */
+/** The wait before a write is repeated after `Overloaded`. */
 const OVERLOADED_MS = 100;
 
-/** Not by its class: in a page the store may come from another bundle, with one of its own. */
+/** Not by its class: in a page the store may come from another bundle, with classes of its own. */
 const codeOf = (error: unknown): unknown => (error as { code?: unknown }).code;
 
 export class Keeper {
   readonly #store: DocumentStore;
+  readonly #key: string;
   readonly #library: Library;
   readonly #log: DocumentLog<Write>;
-  readonly #watch: Watch;
   readonly #failed: (error: Error) => void;
-  /** Names of what the library has of the log, and about how many chunks that are. */
-  readonly #read = new Set<string>();
-  #count = 0;
-  /** The names of what lay at each path of the log when that was looked at last; null: something was written there since. */
-  readonly #there = new Map<Path, Set<string> | null>();
-  /** Set as long as the log may say less than the library has. */
-  #doubt: Timer | undefined;
-  #lookMs = 0;
-  /** Of what the library could not read: it stays as it is. */
-  readonly #foreign = new Set<string>();
-  /** Whatever is written then is all there is, and no change of what is not there. */
-  #isDeleted = false;
-  #isFlushDue = false;
-  /** What the store has refused. */
-  #unwritten: Uint8Array[] = [];
-  /** Fields of the map under the key where something has changed. */
+  /** null while paused or closed. */
+  #watch: Watch | null = null;
+  #isClosed = false;
+  /** Fields of the map under the key that have changed and were not read yet. */
   readonly #news = new Set<string>();
-  #isOver = false;
-  #written: PromiseLike<unknown> = Promise.resolve();
 
-  /** The library has what is here once this returns. `failed`: a change could not be written, or the store can be watched no more. */
-  constructor(store: DocumentStore, key: string, kind: string, library: Library, failed: (error: Error) => void) {
+  /** Names of the chunks that the library has or cannot read, and of the latter alone. */
+  readonly #read = new Set<string>();
+  readonly #unreadable = new Set<string>();
+  /** Upper estimates of the number and size of the chunks in the log. */
+  #count = 0;
+  #bytes = 0;
+  #hasContent = false;
+
+  /** Names of the root markers that were last seen. */
+  #roots: readonly string[] = [];
+  #isDetached = false;
+  #isDeleteReported = false;
+  #comparison: Timer | undefined;
+  #comparisonMs = 0;
+
+  #isFlushDue = false;
+  /** Changes that were taken from the library, and are neither durable nor on their way. */
+  #unwritten: Uint8Array[] = [];
+  /** Another writer's drafts that the library has applied. The store may refuse them, so they are written with the next local change. */
+  #borrowed: Uint8Array[] = [];
+  /** Writes that are neither durable nor refused yet. */
+  #writingCount = 0;
+  /** Resolves once every write so far is durable or refused. */
+  #settled: Promise<unknown> = Promise.resolve();
+  /** The latest refusal, as a new object each time. */
+  #refusal: { readonly error: Error } | undefined;
+  /** The latest write is durable here, but too few members have confirmed it. */
+  #quorumError: Error | undefined;
+
+  /**
+   * The library has the stored document once this returns, unless `isPaused`. `failed` is called when a change cannot be written or read, and with
+   * errors of the document's observers.
+   */
+  constructor(
+    store: DocumentStore,
+    key: string,
+    kind: string,
+    library: Library,
+    failed: (error: Error) => void,
+    { isPaused = false }: { readonly isPaused?: boolean } = {},
+  ) {
     this.#store = store;
+    this.#key = key;
     this.#library = library;
     this.#failed = failed;
     this.#log = new DocumentLog(store.key(key), kind);
-    // Before it is read: nothing is missed between the two.
-    this.#watch = store.watch(key);
-    this.#catchUp();
-    void this.#follow(key);
-    // What was changed in this very turn is not written yet.
+    if (!isPaused) this.resume();
     store.on('closing', this.#onClosing);
+    store.on('flushing', this.#onFlushing);
+    store.on('caughtUp', this.#onCaughtUp);
   }
 
   readonly #onClosing = (): void => this.close();
+  readonly #onFlushing = (): void => this.#flushIfDue();
+  readonly #onCaughtUp = (): void => this.#look(undefined);
 
-  async #follow(key: string): Promise<void> {
+  get isClosed(): boolean {
+    return this.#isClosed;
+  }
+
+  /** Whether the store has nothing of the document. */
+  get isEmpty(): boolean {
+    return this.#log.isEmpty;
+  }
+
+  /** Whether compaction keeps deleted content. */
+  get keepsHistory(): boolean {
+    return this.#log.marks('history').length > 0;
+  }
+
+  /** Sets `keepsHistory` for all writers of the document. Resolves once that is durable. */
+  async keepHistory(isKept: boolean): Promise<void> {
+    if (!isKept) await this.#log.unmark('history');
+    else if (!this.keepsHistory) await this.#log.mark('history');
+  }
+
+  // ---------------------------------------------------------------- reading
+
+  /** Applies what the log has, follows it, and writes local changes as they come. Does nothing unless paused. */
+  resume(): void {
+    if (this.#watch !== null || this.#isClosed) return;
+    // The watch begins before the log is read, so that no change falls between the two.
+    const watch = this.#store.watch(this.#key);
+    this.#watch = watch;
+    void this.#follow(watch);
     try {
-      for await (const item of this.#watch) {
-        if (!('key' in item) || item.key !== key) continue;
-        // What came together is read together.
-        if (this.#news.size === 0) soon(() => this.#look());
-        this.#news.add(item.fields[0] ?? '');
+      this.#catchUp(undefined, true);
+    } catch (error) {
+      this.pause();
+      throw error;
+    }
+    this.changed();
+  }
+
+  /** Writes the changes so far and stops following the log. Later changes wait for `resume`, `flush`, `saved` or `close`. */
+  pause(): void {
+    if (this.#watch === null) return;
+    this.flush();
+    this.#compareIfDue();
+    this.#watch?.end();
+    this.#watch = null;
+  }
+
+  async #follow(watch: Watch): Promise<void> {
+    try {
+      for await (const item of watch) {
+        // A listing replaces changes that were missed, and does not name deletes.
+        if (!('key' in item)) this.#look(undefined);
+        else if (item.key === this.#key) {
+          // Changes that arrive together are applied together.
+          if (this.#news.size === 0) soon(() => this.#lookAtNews());
+          this.#news.add(item.fields[0] ?? '');
+        }
       }
     } catch (error) {
-      if (!this.#isOver) this.#failed(error as Error);
+      if (this.#watch === watch) this.#failed(error as Error);
     }
   }
 
-  #look(): void {
+  #lookAtNews(): void {
+    if (this.#news.size === 0) return;
     const fields = [...this.#news];
     this.#news.clear();
-    try {
+    this.#look(fields);
+    if (this.#isDetached) this.#compareLater();
+  }
+
+  /** `fields`: undefined for the whole log. */
+  #look(fields: readonly string[] | undefined): void {
+    if (this.#watch === null) return;
+    this.#guarded(() => {
       this.#catchUp(fields);
-      const isLess = this.#isLess(fields);
-      this.#lookForDelete();
-      if (isLess && !this.#isDeleted && !this.#isOver) this.#beginDoubt();
+      if (this.#isDetached && this.#log.isEmpty) this.#reportDelete();
+    });
+  }
+
+  #guarded(read: () => void): void {
+    try {
+      read();
     } catch (error) {
-      // It was closed before this turn came; whoever changes the document is told.
+      // A store that was closed in the meantime is reported to the next write.
       if (codeOf(error) !== 'StorageClosed') this.#failed(error as Error);
     }
   }
 
-  #lookForDelete(): void {
-    if (this.#isOver || this.#isDeleted || this.#read.size === 0 || !this.#log.isEmpty) return;
-    this.#tellDeleted();
-  }
-
-  /** Whether others have taken something out of these fields. */
-  #isLess(fields: readonly string[]): boolean {
-    let isLess = false;
-    for (const [path, names] of this.#log.partsIn(fields)) {
-      const before = this.#there.get(path);
-      if (before === null && names.length === 0) isLess = true;
-      for (const name of before ?? []) if (!names.includes(name)) isLess = true;
-      if (names.length > 0) this.#there.set(path, new Set(names));
-      else this.#there.delete(path);
-    }
-    return isLess;
-  }
-
-  #beginDoubt(): void {
-    const ms = DOUBT_MS.least + Math.random() * (DOUBT_MS.most - DOUBT_MS.least);
-    this.#doubt ??= idle(setTimeout(() => this.#settleDoubt(), Math.max(ms, this.#lookMs / DOUBT_SHARE)));
-  }
-
-  /** Reads the log anew, and writes what it lacks. */
-  #settleDoubt(): void {
-    if (this.#doubt === undefined) return;
-    clearTimeout(this.#doubt);
-    this.#doubt = undefined;
-    // It is not in the log, and will be.
-    if (this.#unwritten.length > 0) return this.#beginDoubt();
-    const beginMs = performance.now();
-    try {
-      this.#catchUp();
-      const all = Array.from(this.#log.chunks({ known: this.#foreign }), ({ bytes }) => bytes);
-      const rest = all.length === 0 ? 'all' : this.#library.compare?.(all);
-      if (rest === 'broken') this.#write(this.#log.append(this.#library.whole()));
-      if (rest === 'less') this.#tellDeleted();
-    } catch (error) {
-      if (codeOf(error) === 'Overloaded') this.#beginDoubt();
-      else if (codeOf(error) !== 'StorageClosed') this.#failed(error as Error);
-    }
-    this.#lookMs = performance.now() - beginMs;
-  }
-
-  #tellDeleted(): void {
-    this.#isDeleted = true;
-    this.#library.deleted();
-  }
-
-  /** Gives the library what it has not seen. */
-  #catchUp(fields?: readonly string[]): void {
-    if (this.#isOver) return;
-    const isFull = this.#read.size > READ_MAX;
-    let isWhole = !isFull;
-    const damaged = (): void => void (isWhole = false);
-    let news = [...this.#log.chunks({ known: this.#read, fields, damaged })];
-    // The rest of a long chunk may lie where nothing has changed.
-    if (!isWhole && fields !== undefined) news = [...this.#log.chunks({ known: this.#read })];
+  /** Gives the library the chunks that it has not seen. Drafts are skipped unless `withDrafts`: the watch reports them once they are accepted. */
+  #catchUp(fields: readonly string[] | undefined, withDrafts = false): void {
+    if (this.#read.size > READ_MAX) this.#recount();
+    let isComplete = true;
+    let chunks = [...this.#log.chunks({ known: this.#read, fields, damaged: () => (isComplete = false) })];
+    // The other parts of a long chunk may be in fields that have not changed.
+    if (!isComplete && fields !== undefined) chunks = [...this.#log.chunks({ known: this.#read })];
+    // Largest first: that is usually the snapshot that the others refer to.
+    const news = chunks.filter(({ isDraft }) => withDrafts || !isDraft).sort((a, b) => b.bytes.length - a.bytes.length);
+    this.#hasContent ||= news.length > 0;
+    this.#checkRoots();
     if (news.length === 0) return;
-    if (isFull) this.#recount(this.#log.chunks());
-    else this.#note(news);
-    for (const { bytes, parts } of news) {
-      try {
-        this.#library.apply(bytes);
-      } catch (error) {
-        for (const { name } of parts) this.#foreign.add(name);
-        this.#failed(error as Error);
-      }
+    const applyAll = (): void => news.forEach((chunk) => this.#apply(chunk));
+    try {
+      if (this.#library.transact === undefined) applyAll();
+      else this.#library.transact(applyAll);
+    } catch (error) {
+      this.#failed(error as Error);
     }
     this.#library.applied();
   }
 
-  /** What others have replaced is counted no more. */
-  #recount(chunks: Iterable<Chunk>): void {
-    this.#read.clear();
-    this.#count = 0;
-    this.#note(chunks);
-    for (const name of this.#foreign) this.#read.add(name);
-  }
-
-  #note(chunks: Iterable<Chunk>): void {
-    for (const { parts } of chunks) {
-      for (const { path, name } of parts) {
-        this.#read.add(name);
-        const there = this.#there.get(path);
-        if (there === undefined || there === null) this.#there.set(path, new Set([name]));
-        else there.add(name);
-      }
-      this.#count++;
-    }
-  }
-
-  get isClosed(): boolean {
-    return this.#isOver;
-  }
-
-  /** Something was changed here: it is written once this turn is over, with all else that is changed in it. */
-  changed(): void {
-    if (this.#isFlushDue || this.#isOver) return;
-    this.#isFlushDue = true;
-    queueMicrotask(() => this.#flush());
-  }
-
-  #flush(): void {
-    if (!this.#isFlushDue) return;
-    this.#isFlushDue = false;
-    this.#unwritten.push(...this.#library.takeChanges());
-    if (this.#unwritten.length === 0) return;
-    if (this.#unwritten.length > UNWRITTEN_MAX) this.#unwritten = [this.#library.merge(this.#unwritten)];
+  #apply({ bytes, parts, isDraft }: Chunk): void {
     try {
-      if (this.#isDeleted || (this.#read.size > 0 && this.#log.isEmpty)) this.#unwritten = [this.#library.whole()];
-      for (let [changes] = this.#unwritten; changes !== undefined; [changes] = this.#unwritten) {
-        this.#write(this.#log.append(changes));
-        this.#isDeleted = false;
-        this.#unwritten.shift();
-        this.#count++;
-      }
-      if (this.#count >= CHUNKS_MAX) this.#compact();
+      this.#library.apply(bytes);
+      if (isDraft) this.#borrowed.push(bytes);
     } catch (error) {
-      if (codeOf(error) === 'Overloaded') return this.#flushLater();
-      this.#written = Promise.reject(error);
-      this.#written.then(null, () => this.#failed(error as Error));
+      if (!isDraft) for (const { name } of parts) this.#unreadable.add(name);
+      this.#failed(error as Error);
+    }
+    if (isDraft) return;
+    for (const { name } of parts) this.#read.add(name);
+    this.#count++;
+    this.#bytes += bytes.length;
+  }
+
+  /** Returns the chunks in the log that the library has, and forgets the names of all others. */
+  #recount(): Chunk[] {
+    const chunks = [...this.#log.chunks({ known: this.#unreadable })].filter(({ parts }) =>
+      parts.every(({ name }) => this.#read.has(name)),
+    );
+    this.#read.clear();
+    for (const name of this.#unreadable) this.#read.add(name);
+    for (const { parts } of chunks) for (const { name } of parts) this.#read.add(name);
+    this.#count = chunks.length;
+    this.#bytes = bytesOf(chunks);
+    return chunks;
+  }
+
+  // ---------------------------------------------------------------- deletes
+
+  /** Detaches the document if a root marker is gone, or if there is none. Returns whether there is one. */
+  #checkRoots(): boolean {
+    const marks = this.#log.marks('root');
+    const isLost = this.#roots.some((name) => !marks.includes(name));
+    this.#roots = marks.filter((name) => name !== null);
+    if (this.#hasContent && (isLost || marks.length === 0)) this.#isDetached = true;
+    if (this.#hasContent && isLost) this.#compareLater();
+    return marks.length > 0;
+  }
+
+  #compareLater(): void {
+    if (this.#watch === null) return;
+    const ms = COMPARE_MS.least + Math.random() * (COMPARE_MS.most - COMPARE_MS.least);
+    this.#comparison ??= idle(setTimeout(() => this.#compareIfDue(), Math.max(ms, this.#comparisonMs / COMPARE_SHARE)));
+  }
+
+  /** Finds out what became of a detached document: it was restored, it was created again, or an edit was left that needs it. */
+  #compareIfDue(): void {
+    if (this.#comparison === undefined) return;
+    clearTimeout(this.#comparison);
+    this.#comparison = undefined;
+    this.#flushIfDue();
+    // A refused change is not in the log, so the comparison would show a delete.
+    if (!this.#isDetached || this.#unwritten.length > 0) return;
+    const beginMs = performance.now();
+    this.#guarded(() => {
+      const all = [...this.#log.chunks({ known: this.#unreadable })];
+      if (all.length === 0) return this.#reportDelete();
+      const rest = this.#library.compare?.(all.map(({ bytes }) => bytes));
+      if (rest === 'all' && this.#checkRoots()) this.#attach();
+      // Chunks that are still to be applied make the two differ as well. Applying them starts another comparison.
+      else if (all.some(({ parts }) => parts.some(({ name }) => !this.#read.has(name)))) this.#compareLater();
+      else if (rest === 'less') this.#reportDelete();
+      else if (rest === 'broken') {
+        this.#unwritten.push(this.#library.whole());
+        this.flush();
+      }
+    });
+    this.#comparisonMs = performance.now() - beginMs;
+  }
+
+  #attach(): void {
+    this.#isDetached = false;
+    this.#isDeleteReported = false;
+  }
+
+  #reportDelete(): void {
+    // A refused first write leaves an empty log too.
+    if (this.#isDeleteReported || this.#unwritten.length > 0) return;
+    if (this.#writingCount > 0) return this.#compareLater();
+    this.#isDeleteReported = true;
+    this.#library.deleted();
+  }
+
+  // ---------------------------------------------------------------- writing
+
+  /** The document was changed locally. All changes of this turn are written together, once it is over. */
+  changed(): void {
+    if (this.#isFlushDue || this.#watch === null) return;
+    this.#isFlushDue = true;
+    queueMicrotask(() => this.#flushIfDue());
+  }
+
+  #flushIfDue(): void {
+    if (this.#isFlushDue) this.flush();
+  }
+
+  /** Writes the local changes now, and those that were refused before. Never throws: refusals go to `failed`. */
+  flush(): void {
+    this.#isFlushDue = false;
+    if (!this.#isClosed) this.#unwritten.push(...this.#library.takeChanges());
+    if (this.#unwritten.length === 0) return;
+    this.#unwritten.unshift(...this.#borrowed.splice(0));
+    try {
+      if (this.#unwritten.length > UNWRITTEN_MAX) this.#unwritten = [this.#library.merge(this.#unwritten)];
+      let markers: Marker[] = this.#checkRoots() ? [] : ['root'];
+      if (this.#library.needsHistory === true && !this.keepsHistory) markers.push('history');
+      if (this.#isDetached) return this.#writeWhole(markers);
+      for (let [change] = this.#unwritten; change !== undefined; [change] = this.#unwritten) {
+        this.#track(this.#log.append(change, markers), change, markers, true);
+        this.#unwritten.shift();
+        markers = [];
+      }
+      this.#compact();
+    } catch (error) {
+      this.#refused(error as Error);
     }
   }
 
-  /** The store takes no more at the moment. */
-  #flushLater(): void {
-    this.#isFlushDue = true;
-    setTimeout(() => this.#flush(), OVERLOADED_MS);
-  }
-
-  #write(write: Write): void {
-    this.#written = write;
-    for (const path of this.#log.written) this.#there.set(path, null);
-    // In a tab that does not lead they are not known yet: then it comes back, and does no harm.
-    for (const { actor, n } of write.dots) this.#read.add(actor + n);
-    // That too few have it by now keeps nobody from having it later. Who asks whether it is saved is told.
-    write.catch((error: Error) => codeOf(error) === 'QuorumNotReached' || this.#failed(error));
+  #writeWhole(markers: readonly Marker[]): void {
+    const replaced = this.keepsHistory ? [] : this.#recount();
+    const whole = this.#library.whole();
+    this.#track(this.#log.replace(replaced, whole, markers), whole, markers, true, replaced);
+    this.#unwritten = [];
+    this.#attach();
   }
 
   #compact(): void {
-    this.#catchUp();
-    const all = [...this.#log.chunks({ known: this.#foreign })].sort((a, b) => a.bytes.length - b.bytes.length);
-    this.#recount(all);
-    if (all.length < CHUNKS_MAX) return;
-    let bytes = 0;
-    const end = all.findIndex((chunk, i) => {
-      if (i >= CHUNKS_MIN && SHARE_MIN * chunk.bytes.length > bytes) return true;
-      bytes += chunk.bytes.length;
-      return false;
-    });
-    const few = end < 0 ? all : all.slice(0, end);
-    const whole = end < 0 ? this.#library.whole() : this.#library.merge(few.map((chunk) => chunk.bytes));
-    this.#write(this.#log.replace(few, whole));
-    for (const { parts } of few) for (const { path, name } of parts) this.#there.get(path)?.delete(name);
-    this.#count -= few.length;
+    const garbageBytes = this.#library.garbageBytes ?? 0;
+    const hasGarbage = isWasteful(garbageBytes, this.#bytes) && !this.keepsHistory;
+    if (!hasGarbage && this.#count < CHUNKS_MAX) return;
+    const all = this.#recount();
+    const chunks = hasGarbage ? all : chunksToMerge(all);
+    if (chunks.length === 0) return;
+    const isWhole = chunks.length === all.length && !this.keepsHistory;
+    const bytes = isWhole ? this.#library.whole() : this.#library.merge(chunks.map((chunk) => chunk.bytes));
+    // Another writer has already discarded the deleted content.
+    if (hasGarbage && all.length < CHUNKS_MAX && !isWasteful(this.#bytes - bytes.length, 0)) return;
+    this.#track(this.#log.replace(chunks, bytes), bytes, [], false, chunks);
   }
 
-  /** Resolves once all that was changed here is durable. */
+  /** `isNew`: the bytes have changes that the log lacks, so they must be written again if the store refuses them. */
+  #track(
+    write: Write,
+    bytes: Uint8Array,
+    markers: readonly Marker[],
+    isNew: boolean,
+    replaced: readonly Chunk[] = [],
+  ): void {
+    const noteNames = (): boolean => {
+      const names = write.dots.map(({ actor, n }) => actor + n);
+      for (const name of names) this.#read.add(name);
+      if (markers[0] === 'root') this.#roots = [...this.#roots, ...names.slice(0, 1)];
+      return names.length > 0;
+    };
+    // In a follower tab the names are known only once the leader has answered.
+    const isNamed = noteNames();
+    this.#hasContent = true;
+    this.#count += 1 - replaced.length;
+    this.#bytes += bytes.length - bytesOf(replaced);
+    this.#writingCount++;
+    const durable = (quorumError?: Error): void => {
+      this.#writingCount--;
+      if (!isNamed) noteNames();
+      this.#quorumError = quorumError;
+    };
+    const wasDetached = this.#isDetached;
+    const done = write.then(
+      () => durable(),
+      (error: Error) => {
+        if (codeOf(error) === 'QuorumNotReached') return durable(error);
+        this.#writingCount--;
+        if (isNew) this.#unwritten.push(bytes);
+        this.#isDetached ||= wasDetached;
+        this.#refused(error);
+      },
+    );
+    this.#settled = this.#settled.then(() => done);
+  }
+
+  #refused(error: Error): void {
+    this.#refusal = { error };
+    if (codeOf(error) === 'Overloaded') setTimeout(() => this.flush(), OVERLOADED_MS);
+    else this.#failed(error);
+  }
+
+  /** Resolves once all local changes so far are durable and readable. Rejects if the store refuses one; a later call tries again. */
   async saved(): Promise<void> {
     for (;;) {
-      // Also what was refused: the reason may be gone.
-      this.#isFlushDue ||= this.#unwritten.length > 0;
-      this.#flush();
-      this.#settleDoubt();
-      await this.#written;
-      if (!this.#isFlushDue) return;
+      const before = this.#refusal;
+      this.flush();
+      await this.#settled;
+      // A delete may have overtaken the write. The comparison then writes the whole document.
+      const written = this.#settled;
+      this.#lookAtNews();
+      if (this.#watch !== null) this.#guarded(() => this.#checkRoots());
+      this.#compareIfDue();
+      if (this.#settled !== written) await this.#settled;
+      const refusal = this.#refusal;
+      if (refusal === before || refusal === undefined) break;
+      if (codeOf(refusal.error) !== 'Overloaded') throw refusal.error;
       await new Promise((resolve) => setTimeout(resolve, OVERLOADED_MS));
     }
+    if (this.#quorumError !== undefined) throw this.#quorumError;
   }
 
-  /** Writes what is not written yet, and follows the log no more. Idempotent. */
+  /** Writes the changes so far and stops following the log. Idempotent. */
   close(): void {
-    if (this.#isOver) return;
-    this.#isFlushDue ||= this.#unwritten.length > 0;
-    this.#flush();
-    this.#settleDoubt();
-    clearTimeout(this.#doubt);
+    if (this.#isClosed) return;
+    if (this.#watch === null) this.flush();
+    else this.pause();
+    this.#isClosed = true;
     this.#store.off('closing', this.#onClosing);
-    this.#isOver = true;
-    this.#watch.end();
+    this.#store.off('flushing', this.#onFlushing);
+    this.#store.off('caughtUp', this.#onCaughtUp);
   }
 }

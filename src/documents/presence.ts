@@ -8,6 +8,9 @@
  *
  * Each says so again every few seconds. Who comes later is told at once: he begins with a word that says nothing, and whoever hears of somebody new
  * repeats what he has said. What was said by nobody for a while is forgotten.
+ *
+ * Browsers run the timers of a hidden tab once a minute, but still deliver its messages. So a participant that is overdue is probed, and one that
+ * receives anything while it is overdue itself repeats its state. Only unanswered probes remove a participant, not elapsed time.
  */
 import { fromByteString, toByteString } from '../../crdts/bytes.ts';
 import { HearsayError } from '../../crdts/error.ts';
@@ -28,8 +31,10 @@ export interface PresenceStore {
 }
 
 const AGAIN_MS = 3_000;
-/** Three times that, and a while for the way. */
-const GONE_MS = 10_000;
+/** Silence for this long starts the probes, one with each tick. */
+const OVERDUE_MS = 4_000;
+/** A participant is gone one tick after this many probes: 10 to 13 s after its last message. */
+const PROBES_MAX = 2;
 /** More than any screen shows: whoever makes up others cannot fill the memory. */
 const OTHERS_MAX = 1_000;
 /** A page that is left, and gone back to, is not closed. */
@@ -47,6 +52,8 @@ interface Other<T> {
   readonly body: Uint8Array;
   readonly number: number;
   readonly heardMs: number;
+  /** Probes sent since then. */
+  probes: number;
 }
 
 export class Presence<T extends Storable<T> = Value> {
@@ -123,10 +130,12 @@ export class Presence<T extends Storable<T> = Value> {
   }
 
   #tick(): void {
-    if (this.#body !== null) this.#say();
     const nowMs = performance.now();
     const { size } = this.#others;
-    for (const [id, { heardMs }] of this.#others) if (nowMs - heardMs >= GONE_MS) this.#others.delete(id);
+    const overdue = [...this.#others].filter(([, { heardMs }]) => nowMs - heardMs >= OVERDUE_MS);
+    for (const [id, other] of overdue) if (other.probes++ >= PROBES_MAX) this.#others.delete(id);
+    // Any message is a probe, also an empty one.
+    if (this.#body !== null || overdue.length > 0) this.#say();
     if (this.#others.size < size) this.#tell();
   }
 
@@ -135,7 +144,9 @@ export class Presence<T extends Storable<T> = Value> {
     const id = toHex(author);
     const known = this.#others.get(id);
     if (id === this.id || number <= (known?.number ?? 0)) return;
-    if (known === undefined && this.#body !== null) this.#later ??= setTimeout(() => this.#say(), PACE_MS);
+    const isOverdue = performance.now() - this.#saidMs >= OVERDUE_MS;
+    if (this.#body !== null && (known === undefined || isOverdue))
+      this.#later ??= setTimeout(() => this.#say(), PACE_MS);
     if (known === undefined && this.#others.size >= OTHERS_MAX) return;
     if (body.length === 0) {
       if (this.#others.delete(id)) this.#tell();
@@ -143,7 +154,7 @@ export class Presence<T extends Storable<T> = Value> {
     }
     const heardMs = performance.now();
     if (known !== undefined && toByteString(known.body) === toByteString(body)) {
-      this.#others.set(id, { ...known, number, heardMs });
+      this.#others.set(id, { ...known, number, heardMs, probes: 0 });
       return;
     }
     let value: T;
@@ -153,7 +164,7 @@ export class Presence<T extends Storable<T> = Value> {
       // Whoever says that is of a later version, or lies.
       return;
     }
-    this.#others.set(id, { value, body, number, heardMs });
+    this.#others.set(id, { value, body, number, heardMs, probes: 0 });
     this.#tell();
   };
 

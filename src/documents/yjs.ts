@@ -1,70 +1,178 @@
 /**
- * Yjs documents in a store: `hearsay/yjs`. A provider in the form that editors expect, so that CodeMirror, ProseMirror, TipTap, Monaco and others
- * have their documents in a hearsay cluster, without a server of their own.
+ * `hearsay/yjs`: a provider that keeps a Yjs document in a store. CodeMirror, ProseMirror, TipTap, Lexical and Monaco use it like any other provider, and
+ * need no server of their own.
  *
  *     const doc = new Y.Doc();
  *     const provider = new HearsayProvider(store, 'note', doc);
  *     const editor = new EditorView({ extensions: [yCollab(doc.getText('text'), provider.awareness)] });
  *
- * What the store has of it is in the document once the constructor returns, also without a network. `awareness`, the others' cursors and names, is
- * told to all who hold the key, and stored by nobody.
+ * The stored content is in the document once the constructor returns, also offline.
  */
-import { applyAwarenessUpdate, Awareness, encodeAwarenessUpdate, removeAwarenessStates } from 'y-protocols/awareness';
+import type { Awareness } from 'y-protocols/awareness';
 import * as Y from 'yjs';
 import { Emitter } from '../store/emitter.ts';
-import { type DocumentStore, Keeper, type Library, type Rest } from './keeper.ts';
-import { type Others, Presence, type PresenceStore } from './presence.ts';
+import { Connection, type ConnectionStatus, type ConnectionStore } from './connection.ts';
+import { Keeper } from './keeper.ts';
+import type { DocumentStore } from './library.ts';
+import type { PresenceStore } from './presence.ts';
+import { Cursors } from './yjs-awareness.ts';
+import { isEmpty, YjsLibrary } from './yjs-library.ts';
+import { seedUpdate } from './yjs-seed.ts';
 
-/** Updates of one turn that are taken as they come. After more of them it is faster to ask the document what it has besides. */
-const UPDATES_MAX = 32;
+export type { ConnectionStatus };
+
+export interface ProviderOptions {
+  /** false: the document stays untouched until `connect()`. Lexical needs this, because it renders only changes that arrive after it binds. Default true. */
+  readonly connect?: boolean | undefined;
+}
 
 export interface ProviderEvents {
-  /** Somebody has deleted it. Who writes on in it here brings all of it back: an app may rather close it. */
+  /** `provider.status` has changed. */
+  status: [event: { readonly status: ConnectionStatus }];
+  /** `provider.synced` has changed. */
+  sync: [isSynced: boolean];
+  /** The same as `sync`. Editors listen for one name or the other. */
+  synced: [isSynced: boolean];
+  /** The document was deleted. The next local change restores all of it, so an app may prefer to close it. */
   deleted: [];
-  /** A change could not be stored, or a stored one not be read. Without a listener the console has it. */
+  /** A change could not be stored or read, or an observer threw. Without a listener it goes to the console. */
   error: [error: Error];
 }
+
+/** The last moments at which a page can write. */
+const LEAVING = ['pagehide', 'visibilitychange'] as const;
 
 export class HearsayProvider {
   readonly doc: Y.Doc;
   readonly key: string;
   readonly #emitter = new Emitter<ProviderEvents>();
+  readonly #store: DocumentStore & PresenceStore;
   readonly #library: YjsLibrary;
   readonly #keeper: Keeper;
-  readonly #store: PresenceStore;
+  readonly #connection: Connection;
   #cursors: Cursors | undefined;
-  #isOver = false;
+  /** Events from the constructor wait here until the caller has had a chance to listen. */
+  #early: (() => void)[] | null = [];
+  #isDestroyed = false;
 
-  /** Reads the document under `key` into `doc`, and keeps the two at one from then on. Something that `doc` has already is stored. */
-  constructor(store: DocumentStore & PresenceStore, key: string, doc: Y.Doc) {
+  /** Loads the document under `key` into `doc` and keeps the two equal. Content that `doc` already has is stored. */
+  constructor(
+    store: DocumentStore & PresenceStore & ConnectionStore,
+    key: string,
+    doc: Y.Doc,
+    { connect = true }: ProviderOptions = {},
+  ) {
     this.doc = doc;
     this.key = key;
     this.#store = store;
     this.#library = new YjsLibrary(doc, this, {
       changed: () => this.#keeper.changed(),
-      deleted: () => this.#emitter.emitSafely('deleted'),
+      deleted: () => this.#emit('deleted'),
     });
-    this.#keeper = new Keeper(store, key, 'yjs', this.#library, (error) => this.#failed(error));
-    this.#library.begin();
-    doc.on('destroy', this.#onDestroy);
+    this.#connection = new Connection(store, (what) => this.#connectionChanged(what));
+    try {
+      this.#keeper = new Keeper(store, key, 'yjs', this.#library, (error) => this.#emit('error', error), {
+        isPaused: true,
+      });
+    } catch (error) {
+      this.#library.end();
+      throw error;
+    }
+    doc.on('destroy', this.#onEnd);
+    store.on('closing', this.#onEnd);
+    for (const event of LEAVING) globalThis.addEventListener?.(event, this.#onLeaving);
+    queueMicrotask(() => this.#emitEarly());
+    try {
+      if (connect) this.connect();
+    } catch (error) {
+      this.destroy();
+      throw error;
+    }
   }
 
-  readonly #onDestroy = (): void => this.destroy();
+  readonly #onEnd = (): void => this.destroy();
+  readonly #onLeaving = (): void => this.#keeper.flush();
 
-  #failed(error: Error): void {
-    if (this.#emitter.count('error') > 0) this.#emitter.emit('error', error);
-    else console.warn(`the document ${this.key}:`, error);
+  #connectionChanged(what: 'status' | 'synced'): void {
+    const { status, synced } = this;
+    if (what === 'status') return this.#emit('status', { status });
+    this.#emit('synced', synced);
+    this.#emit('sync', synced);
   }
 
-  /** Cursors and names of all who have the document open, as editors expect it. */
+  #emit<Name extends keyof ProviderEvents>(name: Name, ...values: ProviderEvents[Name]): void {
+    if (this.#early !== null) this.#early.push(() => this.#emit(name, ...values));
+    else if (name !== 'error' || this.#emitter.count(name) > 0) this.#emitter.emitSafely(name, ...values);
+    else console.warn(`hearsay: document ${this.key}:`, ...values);
+  }
+
+  #emitEarly(): void {
+    const early = this.#early ?? [];
+    this.#early = null;
+    for (const emit of early) emit();
+  }
+
+  /** `connected`: the store reaches a member, or needs none. `connecting`: it is offline, and changes are saved locally. `disconnected`: see `disconnect`. */
+  get status(): ConnectionStatus {
+    return this.#connection.status;
+  }
+
+  /** The document has everything that the connected members had when the connection was made. False while offline. */
+  get synced(): boolean {
+    return this.#connection.isSynced;
+  }
+
+  /** Applies the stored changes, stores the local ones, and follows the store. Does nothing if already connected or destroyed. */
+  connect(): void {
+    if (this.#isDestroyed) return;
+    this.#keeper.resume();
+    // An observer may have destroyed the provider.
+    if (this.#isDestroyed) return;
+    this.#cursors?.connect();
+    this.#connection.start();
+  }
+
+  /**
+   * Detaches the document from the store, which keeps syncing. Cursors and the changes of others stop. Later local changes stay in memory until
+   * `connect()`, `saved()` or `destroy()`, or until the store is closed or the page is hidden.
+   */
+  disconnect(): void {
+    this.#keeper.pause();
+    this.#cursors?.disconnect();
+    this.#connection.stop();
+  }
+
+  /** The cursors and names of everyone who has the document open. They are never stored. */
   get awareness(): Awareness {
-    this.#cursors ??= new Cursors(this.#store, this.key, this.doc);
-    // It has a timer, which nobody would end.
-    if (this.#isOver) this.#cursors.end();
+    if (this.#cursors === undefined) {
+      this.#cursors = new Cursors(this.#store, this.key, this.doc);
+      if (this.#isDestroyed) this.#cursors.end();
+      else if (this.status !== 'disconnected') this.#cursors.connect();
+    }
     return this.#cursors.awareness;
   }
 
-  /** Resolves once all that was changed here is durable. */
+  /**
+   * Gives an empty document its first content, which `fill` writes into a scratch document. Returns false, and does nothing, if the document is not
+   * empty. Devices that seed equal content concurrently end up with one copy; different contents are all kept.
+   */
+  seed(fill: (doc: Y.Doc) => void): boolean {
+    if (!isEmpty(this.doc) || !this.#keeper.isEmpty) return false;
+    Y.applyUpdate(this.doc, seedUpdate(fill));
+    return true;
+  }
+
+  /** Whether the stored document keeps deleted content, as Yjs snapshots need. The first write from a `Y.Doc` with `gc: false` turns it on. */
+  get keepsHistory(): boolean {
+    return this.#keeper.keepsHistory;
+  }
+
+  /** Turns `keepsHistory` on or off for all writers of the document. Resolves once that is durable. */
+  keepHistory(isKept = true): Promise<void> {
+    return this.#keeper.keepHistory(isKept);
+  }
+
+  /** Resolves once all local changes so far are durable. Rejects if the store refuses one; a later call or change tries again. */
   saved(): Promise<void> {
     return this.#keeper.saved();
   }
@@ -74,188 +182,26 @@ export class HearsayProvider {
     return this;
   }
 
+  once<Name extends keyof ProviderEvents>(name: Name, listener: (...values: ProviderEvents[Name]) => void): this {
+    this.#emitter.once(name, listener);
+    return this;
+  }
+
   off<Name extends keyof ProviderEvents>(name: Name, listener: (...values: ProviderEvents[Name]) => void): this {
     this.#emitter.off(name, listener);
     return this;
   }
 
-  /** Writes what is not written yet, and follows no more. The document stays as it is. Idempotent. */
+  /** Writes the changes so far and releases the store. The document keeps its content. Idempotent; closing the store or the document does it too. */
   destroy(): void {
-    this.#isOver = true;
+    if (this.#isDestroyed) return;
+    this.#isDestroyed = true;
     this.#keeper.close();
     this.#library.end();
     this.#cursors?.end();
-    this.doc.off('destroy', this.#onDestroy);
+    this.#connection.stop();
+    this.doc.off('destroy', this.#onEnd);
+    this.#store.off('closing', this.#onEnd);
+    for (const event of LEAVING) globalThis.removeEventListener?.(event, this.#onLeaving);
   }
 }
-
-/** What one client says of himself: as of y-protocols. */
-interface Cursor {
-  readonly client: number;
-  readonly update: Uint8Array;
-}
-
-const TOPIC = 'y';
-
-/** The awareness of a document, and who is there, at one. */
-class Cursors {
-  readonly awareness: Awareness;
-  readonly #presence: Presence<Cursor>;
-  readonly #store: PresenceStore;
-  #others: Others<Cursor> = new Map();
-  /** Whose word on a client counts, by the client. */
-  readonly #speakers = new Map<number, string>();
-
-  constructor(store: PresenceStore, key: string, doc: Y.Doc) {
-    this.#store = store;
-    this.awareness = new Awareness(doc);
-    this.#presence = new Presence<Cursor>(store, key, TOPIC);
-    store.on('closing', this.#onClosing);
-    this.#presence.subscribe((others) => this.#heard(others));
-    this.awareness.on('update', this.#onUpdate);
-    this.#say();
-  }
-
-  readonly #onClosing = (): void => this.end();
-
-  readonly #onUpdate = (_: unknown, origin: unknown): void => {
-    if (origin !== this) this.#say();
-  };
-
-  #say(): void {
-    const client = this.awareness.clientID;
-    if (this.awareness.getLocalState() === null) this.#presence.clear();
-    else this.#presence.set({ client, update: encodeAwarenessUpdate(this.awareness, [client]) });
-  }
-
-  #heard(others: Others<Cursor>): void {
-    const gone = [...this.#others].filter(([id]) => !others.has(id)).map(([, { client }]) => client);
-    this.#others = others;
-    for (const [id, cursor] of others) this.#apply(id, cursor);
-    const here = new Set(Array.from(others.values(), ({ client }) => client));
-    const left = gone.filter((client) => !here.has(client));
-    if (left.length > 0) removeAwarenessStates(this.awareness, left, this);
-  }
-
-  #apply(id: string, { client, update }: Cursor): void {
-    // Who has opened the same document again counts his words from the beginning.
-    if (this.#speakers.get(client) !== id) this.awareness.meta.delete(client);
-    this.#speakers.set(client, id);
-    try {
-      applyAwarenessUpdate(this.awareness, update, this);
-    } catch (error) {
-      console.error('the awareness of a document has failed:', error);
-    }
-  }
-
-  end(): void {
-    this.awareness.off('update', this.#onUpdate);
-    this.#store.off('closing', this.#onClosing);
-    this.#presence.close();
-    this.awareness.destroy();
-  }
-}
-
-/** A document, as its keeper has to do with it. */
-class YjsLibrary implements Library {
-  readonly #doc: Y.Doc;
-  /** Of what comes from the log. */
-  readonly #origin: unknown;
-  readonly #changed: () => void;
-  readonly deleted: () => void;
-  /** What was changed here, as it came. */
-  #updates: Uint8Array[] = [];
-  /** What the document had after them, when there were too many; it is asked for the rest. */
-  #since: Uint8Array | null = null;
-  #isApplying = false;
-  /** What the document had before. */
-  #waiting: Uint8Array | null = null;
-  /** Until it begins: a document with all that the log has. */
-  #stored: Y.Doc | null;
-
-  constructor(doc: Y.Doc, origin: unknown, { changed, deleted }: Record<'changed' | 'deleted', () => void>) {
-    this.#doc = doc;
-    this.#origin = origin;
-    this.#changed = changed;
-    this.deleted = deleted;
-    this.#stored = isEmpty(doc) ? null : new Y.Doc();
-  }
-
-  /** The log was read. */
-  begin(): void {
-    const stored = this.#stored;
-    this.#stored = null;
-    if (stored !== null && !Y.equalSnapshots(Y.snapshot(stored), Y.snapshot(this.#doc))) {
-      this.#updates.push(Y.encodeStateAsUpdate(this.#doc, Y.encodeStateVector(stored)));
-      this.#changed();
-    }
-    stored?.destroy();
-    this.#doc.on('update', this.#onUpdate);
-  }
-
-  readonly #onUpdate = (update: Uint8Array, origin: unknown): void => {
-    if (origin === this.#origin) return;
-    this.#updates.push(update);
-    if (this.#updates.length === 1) this.#changed();
-    if (this.#updates.length < UPDATES_MAX) return;
-    // To encode each of many thousand changes takes longer than to make them.
-    this.#since = Y.encodeStateVector(this.#doc);
-    this.#doc.off('update', this.#onUpdate);
-  };
-
-  apply(change: Uint8Array): void {
-    // Something that was taken in here by another way may wait for what comes now, and is in no log yet.
-    if (!this.#isApplying && this.#doc.store.pendingStructs !== null) this.#waiting = Y.encodeStateVector(this.#doc);
-    this.#isApplying = true;
-    Y.applyUpdate(this.#doc, change, this.#origin);
-    if (this.#stored !== null) Y.applyUpdate(this.#stored, change);
-  }
-
-  applied(): void {
-    this.#isApplying = false;
-    if (this.#waiting === null) return;
-    this.#updates.push(Y.encodeStateAsUpdate(this.#doc, this.#waiting));
-    this.#waiting = null;
-    this.#changed();
-  }
-
-  takeChanges(): readonly Uint8Array[] {
-    const updates = this.#updates;
-    this.#updates = [];
-    const changes = updates.length < 2 ? updates : [Y.mergeUpdates(updates)];
-    if (this.#since !== null) {
-      changes.push(Y.encodeStateAsUpdate(this.#doc, this.#since));
-      this.#since = null;
-      this.#doc.on('update', this.#onUpdate);
-    }
-    return changes;
-  }
-
-  whole(): Uint8Array {
-    return Y.encodeStateAsUpdate(this.#doc);
-  }
-
-  compare(changes: readonly Uint8Array[]): Rest {
-    const stored = new Y.Doc();
-    for (const change of changes) Y.applyUpdate(stored, change);
-    const isSame = Y.equalSnapshots(Y.snapshot(stored), Y.snapshot(this.#doc));
-    const isBroken = isWaiting(stored);
-    stored.destroy();
-    if (!isBroken) return isSame ? 'all' : 'less';
-    // What waits here as well nobody here can help.
-    return isWaiting(this.#doc) ? 'all' : 'broken';
-  }
-
-  merge(changes: readonly Uint8Array[]): Uint8Array {
-    return Y.mergeUpdates([...changes]);
-  }
-
-  end(): void {
-    this.#doc.off('update', this.#onUpdate);
-  }
-}
-
-const isEmpty = (doc: Y.Doc): boolean => Y.decodeStateVector(Y.encodeStateVector(doc)).size === 0;
-
-/** For changes that it has not seen. */
-const isWaiting = ({ store }: Y.Doc): boolean => store.pendingStructs !== null || store.pendingDs !== null;

@@ -51,6 +51,7 @@ import { Comparing } from './comparing.ts';
 import { Contents, RECOVERING } from './contents.ts';
 import type { ReplicaCore, ReplicaMeasures, ReplicaOptions, ReplicaStatus } from './contract.ts';
 import { Counts } from './counts.ts';
+import { DocumentRescue } from './document-rescue.ts';
 import { Expiry } from './expiry.ts';
 import { Holding } from './holding.ts';
 import { ClusterState } from './joining.ts';
@@ -103,6 +104,7 @@ export class Replica implements ReplicaCore {
   readonly #presence: Presence;
   readonly #reach: Reach;
   readonly #requests: Requests;
+  readonly #rescue: DocumentRescue;
   readonly #roster: Roster;
   /** Those of leaves; null: no leaf ever comes here. */
   readonly #seats: Seats | null;
@@ -270,6 +272,10 @@ export class Replica implements ReplicaCore {
       isLeftAlone: (path) => this.removals.notes.isAbout(path),
       write: (edits) => this.write(edits, this.#now),
     });
+    this.#rescue = new DocumentRescue(this.#core, {
+      isDeletedHere: (path) => this.removals.notes.isAbout(path),
+      write: (edits) => this.write(edits, this.#now),
+    });
     if (options.interests !== undefined) this.#holding.hold(options.interests);
   }
 
@@ -400,6 +406,7 @@ export class Replica implements ReplicaCore {
     // A leaf is told to be rid of what it is still to let go, too.
     if (this.#holding.isEvicting || !(isSystem || this.#reach.holds(path))) return;
     this.#journal.note(path, before, after, this.#now.wallMs);
+    this.#rescue.changed(path, before, after);
     if (isSystem) {
       if (this.#source !== null) this.#ownEvents.received(path, before, after);
       this.identity.changed(path);
@@ -641,7 +648,8 @@ export class Replica implements ReplicaCore {
 
   #takeData({ link, receiver }: Peer, message: Parameters<Receiver['take']>[0], number: number): void {
     if (link.state !== 'ready') throw new HearsayError('AskExpected', 'a peer sent data before clocks were compared');
-    receiver.take(message, number);
+    this.#rescue.around(link, () => receiver.take(message, number));
+    if (message.type === 'complete') this.#rescue.sweep();
   }
 
   // ---------------------------------------------------------------- what a peer was found to be
@@ -753,6 +761,7 @@ export class Replica implements ReplicaCore {
     this.#cluster.sweep();
     tellLinked(this.#core, this.#verdicts.suspects);
     this.#expiry.sweep(now);
+    this.#rescue.sweep();
     this.engine.melt();
   }
 

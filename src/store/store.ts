@@ -50,6 +50,10 @@ export interface StoreEvents {
   left: [];
   /** It is about to be closed: the last moment to write. */
   closing: [];
+  /** `flush()`, `synced()`, a backup or an export begins. Open documents write their buffered changes, so that the call covers them. */
+  flushing: [];
+  /** `synced()`, `refresh()` or `session()` is about to resolve. Open documents apply the changes that have arrived. */
+  caughtUp: [];
   /** Somebody says something of himself beside a key that is held here: for `hearsay/presence`. */
   presence: [word: PresenceWord];
   /** A link or a member has come, gone, or changed its state, or the whole has (`StoreStatus.sync`); raised at most once in a turn of the event loop. */
@@ -302,6 +306,7 @@ export class Store extends Handles<Write> {
 
   /** Resolves once everything written up to now is durable. Rejects like an awaited write. */
   async flush(): Promise<void> {
+    this.#emitter.emitSafely('flushing');
     await this.#node.flush();
   }
 
@@ -336,7 +341,9 @@ export class Store extends Handles<Write> {
     }
     const start = isPrefix ? keysPrefix(key) : keyPrefix(key);
     const range = start === '' ? { start: FIRST_KEY, end: PATHS_END } : { start, end: endOfPrefix(start) };
-    return this.#node.quorum.pull(range, { copies: r, timeoutMs, signal, scope });
+    const replication = await this.#node.quorum.pull(range, { copies: r, timeoutMs, signal, scope });
+    this.#emitter.emitSafely('caughtUp');
+    return replication;
   }
 
   /**
@@ -347,7 +354,10 @@ export class Store extends Handles<Write> {
     checkWait({ timeoutMs, signal });
     const { scope } = options;
     checkScope(scope);
-    if (token !== undefined) await this.#sessions.catchUp(token, { timeoutMs, signal, scope });
+    if (token !== undefined) {
+      await this.#sessions.catchUp(token, { timeoutMs, signal, scope });
+      this.#emitter.emitSafely('caughtUp');
+    }
     return new Session(this.#host, this.#demandOf(options), () => this.#sessions.token());
   }
 
@@ -457,7 +467,7 @@ export class Store extends Handles<Write> {
   /** All that was written before; of a store that has failed, what is durable. */
   async #snapshot(): Promise<Snapshot> {
     if (this.#closing !== undefined) throw closed();
-    if (this.#node.failure === undefined) await this.#node.flush();
+    if (this.#node.failure === undefined) await this.flush();
     return this.#storage.snapshot();
   }
 
@@ -471,14 +481,17 @@ export class Store extends Handles<Write> {
 
   /**
    * Resolves once there is a peer, every peer that is connected has what was here when you asked, and this store has what they
-   * had told of by then. What is written meanwhile is not waited for. Throws `Timeout`, `StorageClosed`, and the signal's reason.
+   * had told of by then. That includes open documents. What is written meanwhile is not waited for.
+   * Throws `Timeout`, `StorageClosed`, and the signal's reason.
    */
   async synced(options: SyncedOptions = {}): Promise<void> {
     checkWait(options);
     this.#refuseWhenOver();
+    this.#emitter.emitSafely('flushing');
     const synced = this.#standing.synced(options);
     this.#moved();
     await synced;
+    this.#emitter.emitSafely('caughtUp');
   }
 
   /** It is alone, or has compared clocks with a member since it started. */

@@ -1,0 +1,198 @@
+/**
+ * A Yjs document as a `Library`.
+ *
+ * Every transaction that does not come from the log must reach the log, or later changes are unreadable. Yjs's `update` event is the cheap way to get
+ * it, but the event is missed when an earlier listener throws, and has not fired yet while observers run. So transactions are noted as they begin, and
+ * those that have reported no update are encoded from the document. An update that waits for missing changes (`pendingStructs`, `pendingDs`) fires no
+ * event either, and is stored as it is.
+ */
+import * as Y from 'yjs';
+import type { Library, Rest } from './library.ts';
+
+/** After this many updates in one turn, encoding the difference once is faster than encoding each. */
+const UPDATES_MAX = 32;
+
+export class YjsLibrary implements Library {
+  readonly #doc: Y.Doc;
+  /** The origin of transactions that apply the log. */
+  readonly #origin: unknown;
+  readonly #changed: () => void;
+  readonly deleted: () => void;
+  #updates: Uint8Array[] = [];
+  /** Local transactions that have not reported their update. */
+  readonly #unreported = new Set<Y.Transaction>();
+  /** The state before the first change that is not in `#updates`; null if all are. */
+  #since: Map<number, number> | null = null;
+  /** The waiting updates that are in the log or in `#updates`. */
+  #pending: readonly Uint8Array[] = [];
+  /** If the document had content before the log was read: a copy of what the log has, to find the difference. */
+  #stored: Y.Doc | null;
+  #hasDeletions = false;
+  garbageBytes = 0;
+
+  constructor(doc: Y.Doc, origin: unknown, { changed, deleted }: Record<'changed' | 'deleted', () => void>) {
+    this.#doc = doc;
+    this.#origin = origin;
+    this.#changed = changed;
+    this.deleted = deleted;
+    this.#stored = isEmpty(doc) ? null : new Y.Doc();
+    doc.on('beforeTransaction', this.#onBegin);
+    doc.on('beforeObserverCalls', this.#onDeletions);
+    doc.on('afterTransactionCleanup', this.#onEnd);
+    doc.on('update', this.#onUpdate);
+    // The provider may be created inside a transaction or an observer.
+    for (const transaction of doc._transactionCleanups) this.#unreported.add(transaction);
+  }
+
+  get needsHistory(): boolean {
+    return !this.#doc.gc;
+  }
+
+  readonly #onBegin = (transaction: Y.Transaction): void => {
+    if (transaction.origin === this.#origin) return;
+    if (this.#since === null) this.#unreported.add(transaction);
+    this.#changed();
+  };
+
+  /** Called before Yjs discards the deleted content. */
+  readonly #onDeletions = (transaction: Y.Transaction): void => {
+    if (transaction.deleteSet.clients.size === 0) return;
+    this.#hasDeletions = true;
+    Y.iterateDeletedStructs(transaction, transaction.deleteSet, (struct) => {
+      if (struct instanceof Y.Item) this.garbageBytes += sizeOf(struct.content);
+    });
+  };
+
+  readonly #onEnd = (transaction: Y.Transaction): void => {
+    if (!hasChanges(transaction)) this.#unreported.delete(transaction);
+  };
+
+  readonly #onUpdate = (update: Uint8Array, _origin: unknown, _doc: Y.Doc, transaction: Y.Transaction): void => {
+    if (!this.#unreported.delete(transaction)) return;
+    if (this.#updates.length < UPDATES_MAX) return void this.#updates.push(update);
+    this.#since ??= transaction.beforeState;
+    this.#doc.off('update', this.#onUpdate);
+  };
+
+  transact(applyAll: () => void): void {
+    this.#takePending();
+    const applyAndNote = (): void => {
+      applyAll();
+      this.#pending = pendingOf(this.#doc);
+    };
+    Y.transact(this.#doc, applyAndNote, this.#origin, false);
+  }
+
+  apply(change: Uint8Array): void {
+    Y.applyUpdate(this.#doc, change, this.#origin);
+    if (this.#stored !== null) Y.applyUpdate(this.#stored, change);
+  }
+
+  applied(): void {}
+
+  /** Takes the waiting updates if they have grown other than by the log. */
+  #takePending(): void {
+    const [before, pending] = [this.#pending, pendingOf(this.#doc)];
+    this.#pending = pending;
+    if (pending.every((update) => before.includes(update)) || includes(before, pending)) return;
+    this.#updates.push(Y.convertUpdateFormatV2ToV1(Y.mergeUpdatesV2([...pending])));
+    this.#changed();
+  }
+
+  takeChanges(): readonly Uint8Array[] {
+    const doc = this.#doc;
+    this.#takePending();
+    const updates = this.#updates.splice(0);
+    const changes = updates.length < 2 ? updates : [Y.mergeUpdates(updates)];
+    let since = [...this.#unreported].find(hasChanges)?.beforeState ?? this.#since;
+    const stored = this.#stored;
+    this.#stored = null;
+    if (stored !== null) {
+      // With the transactions since, this is everything that the log lacks.
+      changes.length = 0;
+      since = isSame(stored, doc) ? null : Y.snapshot(stored).sv;
+      stored.destroy();
+    }
+    if (since !== null) changes.push(Y.encodeStateAsUpdate(doc, Y.encodeStateVector(since)));
+    if (this.#since !== null) doc.on('update', this.#onUpdate);
+    this.#since = null;
+    this.#unreported.clear();
+    // A transaction that is still open may change more.
+    if (doc._transaction !== null) this.#onBegin(doc._transaction);
+    return changes;
+  }
+
+  whole(): Uint8Array {
+    const whole = Y.encodeStateAsUpdate(this.#doc);
+    this.garbageBytes = 0;
+    if (!this.#hasDeletions || this.needsHistory) return whole;
+    // An undo manager keeps deleted content in the document. A copy drops it, and an undo does not need it in the log.
+    return withCopy([whole], (copy) => Y.encodeStateAsUpdate(copy));
+  }
+
+  compare(changes: readonly Uint8Array[]): Rest {
+    return withCopy(changes, (stored) => {
+      if (isSame(stored, this.#doc)) return 'all';
+      return includes(pendingOf(this.#doc), pendingOf(stored)) ? 'less' : 'broken';
+    });
+  }
+
+  merge(changes: readonly Uint8Array[]): Uint8Array {
+    return Y.mergeUpdates([...changes]);
+  }
+
+  end(): void {
+    this.#doc.off('beforeTransaction', this.#onBegin);
+    this.#doc.off('beforeObserverCalls', this.#onDeletions);
+    this.#doc.off('afterTransactionCleanup', this.#onEnd);
+    this.#doc.off('update', this.#onUpdate);
+  }
+}
+
+export const isEmpty = (doc: Y.Doc): boolean => doc.store.clients.size === 0 && pendingOf(doc).length === 0;
+
+function withCopy<Result>(changes: readonly Uint8Array[], use: (copy: Y.Doc) => Result): Result {
+  const copy = new Y.Doc();
+  try {
+    for (const change of changes) Y.applyUpdate(copy, change);
+    return use(copy);
+  } finally {
+    copy.destroy();
+  }
+}
+
+/** Whether `stored`, which has no more than `doc`, has all of it. */
+const isSame = (stored: Y.Doc, doc: Y.Doc): boolean =>
+  Y.equalSnapshots(Y.snapshot(stored), Y.snapshot(doc)) && includes(pendingOf(stored), pendingOf(doc));
+
+/** The updates that wait for missing changes, in Yjs's format 2. */
+const pendingOf = ({ store }: Y.Doc): Uint8Array[] =>
+  [store.pendingStructs?.update, store.pendingDs].filter((update) => update !== undefined && update !== null);
+
+/** Whether the first updates have every insertion and deletion of the second. Both are in format 2. */
+const includes = (updates: readonly Uint8Array[], others: readonly Uint8Array[]): boolean =>
+  others.length === 0 || (updates.length > 0 && lengthOf([...updates, ...others]) === lengthOf([...updates]));
+
+/** The number of inserted and deleted units. */
+function lengthOf(updates: Uint8Array[]): number {
+  const { structs, ds } = Y.decodeUpdateV2(Y.mergeUpdatesV2(updates));
+  const inserted = structs.reduce((sum, struct) => sum + (struct instanceof Y.Skip ? 0 : struct.length), 0);
+  return [...ds.clients.values()].flat().reduce((sum, { len }) => sum + len, inserted);
+}
+
+function hasChanges({ doc, beforeState, afterState, deleteSet }: Y.Transaction): boolean {
+  if (deleteSet.clients.size > 0) return true;
+  // `afterState` is empty until the transaction ends.
+  const after = afterState.size > 0 ? afterState : Y.decodeStateVector(Y.encodeStateVector(doc));
+  for (const [client, clock] of after) if (beforeState.get(client) !== clock) return true;
+  return false;
+}
+
+/** The encoded size. */
+function sizeOf(content: Y.Item['content']): number {
+  if (content instanceof Y.ContentString) return content.str.length;
+  if (content instanceof Y.ContentDeleted) return 0;
+  const encoder = new Y.UpdateEncoderV1();
+  content.write(encoder, 0);
+  return encoder.toUint8Array().length;
+}
