@@ -32,7 +32,7 @@ interface Line {
  */
 export function prometheusExporter(
   observe: () => Promise<Observed>,
-  load: () => Promise<Client> = () => import('prom-client'),
+  load: () => Promise<Client> = () => import(/* webpackIgnore: true */ 'prom-client'),
 ): Exporter {
   let observed: Observed | null = null;
   let registry: Registry | undefined;

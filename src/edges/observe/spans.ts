@@ -61,7 +61,7 @@ interface Beginning {
 /** null without the package, and without an SDK. */
 export async function openSpans(): Promise<Spans | null> {
   if (!isAnythingInstalled()) return null;
-  const api = await import('@opentelemetry/api').catch(() => null);
+  const api = await import(/* webpackIgnore: true */ '@opentelemetry/api').catch(() => null);
   const tracer = api === null ? null : tracerOf(api);
   return api === null || tracer === null ? null : new Tracing(api, tracer);
 }

@@ -31,8 +31,9 @@ const PATIENCE_MS = 5_000;
 
 /** Opens the environment, which has LMDB look for the dead, and closes it. */
 const SWEEP = `
-  const [lmdb, path] = process.argv.slice(-2);
-  const { open } = await import(lmdb);
+  import { createRequire } from 'node:module';
+  const [from, path] = process.argv.slice(-2);
+  const { open } = createRequire(from)('lmdb');
   const root = open({ path, readOnly: true, noSubdir: false, maxDbs: 2 });
   root.readerCheck();
   await root.close();`;
@@ -40,8 +41,8 @@ const SWEEP = `
 /** Throws `ProcessIdTaken` when a process that lives uses the store under this one's id. To be asked while this one does not use it. */
 export function refuseTwin(dir: string): void {
   if (!hasEntry(dir, process.pid)) return;
-  const lmdb = import.meta.resolve('lmdb');
-  const { status } = spawnSync(process.execPath, ['--input-type=module', '-e', SWEEP, lmdb, dir], {
+  // The child process resolves lmdb, because bundlers do not provide `resolve` on `import.meta`.
+  const { status } = spawnSync(process.execPath, ['--input-type=module', '-e', SWEEP, import.meta.url, dir], {
     timeout: PATIENCE_MS,
     killSignal: 'SIGKILL',
     stdio: 'ignore',
