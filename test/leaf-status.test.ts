@@ -39,13 +39,13 @@ test('is offline since now when a connection is lost and has not ended yet, and 
   const node = {
     status: () => ({ links, members: [], sync: 'in sync' }),
     members: () => [],
-    meter: { writes: 0 },
+    unsentCount: () => 0,
     cluster: 'c',
     partedMs: undefined,
   } as unknown as Node;
   const config = { join: ['http://127.0.0.1:1'], discovery: null, swarm: null } as unknown as Config;
   const metMs = Date.now() - 3 * 86_400_000;
-  const standing = new Standing(config, node, { metMs, onlyHere: 0 });
+  const standing = new Standing(config, node, { metMs });
   expect(standing.leaf().offlineSinceMs).toBe(metMs);
   links = [member];
   standing.moved(false);

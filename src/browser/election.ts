@@ -29,6 +29,8 @@ export interface ElectionParts {
   readonly lead: () => void;
   /** Another one does. Resolves once that one may have the store. */
   readonly follow: () => Promise<void>;
+  /** The browser refuses locks to this page. `end` is to follow. */
+  readonly denied: (error: unknown) => void;
 }
 
 export class Election {
@@ -54,9 +56,10 @@ export class Election {
     return `hearsay: ${this.#parts.name}`;
   }
 
-  /** Resolves once it is known whether this tab leads; `lead` or `follow` was called. */
+  /** Resolves once it is known whether this tab leads; `lead`, `follow` or `denied` was called. */
   async begin(): Promise<void> {
     const isFree = this.#locks === undefined ? await this.#isSilent() : await this.#takeFree();
+    if (this.#isOver) return;
     if (isFree) this.#lead();
     else this.#follow();
   }
@@ -79,7 +82,7 @@ export class Election {
       void this.#request({ ifAvailable: true }, (lock) => {
         resolve(lock !== null);
         return lock === null ? undefined : this.#held();
-      });
+      }).then(() => resolve(false));
     });
   }
 
@@ -97,9 +100,10 @@ export class Election {
         isGranted = lock !== null;
         return granted(lock);
       });
-    } catch {
+    } catch (error) {
       // Another tab has taken it, since this one was silent; or, where it was not granted, nobody waits any more.
       if (isGranted) this.yield();
+      else if (options.signal?.aborted !== true && !this.#isOver) this.#parts.denied(error);
     }
   }
 

@@ -200,7 +200,7 @@ export class Following implements WritingHost, Heir {
     const seen = this.#isRepeated(demand) ? [] : edits;
     const { order, write } = this.#take(this.nextNumber(), seen, what, demand, given, settled);
     this.#overlay?.add(seen);
-    if (this.#outbox.length === 0) soon(() => this.#flushOutbox());
+    if (this.#outbox.length === 0) soon(() => this.sendOutbox());
     this.#outbox.push(order);
     return write;
   }
@@ -247,11 +247,17 @@ export class Following implements WritingHost, Heir {
     return { order, write };
   }
 
-  #flushOutbox(): void {
+  /** Sends the writes of this turn without waiting for its end. */
+  sendOutbox(): void {
     if (this.#isHeld) return;
     const orders = this.#outbox;
     this.#outbox = [];
     if (orders.length > 0) this.#send({ tab: this.#tab, type: 'write', orders });
+  }
+
+  /** The writes that were not answered, oldest first. */
+  get orders(): Order[] {
+    return Array.from(this.#pending.values(), ({ order }) => order);
   }
 
   get isBusy(): boolean {
@@ -347,7 +353,7 @@ export class Following implements WritingHost, Heir {
   repeat(): void {
     if (this.#isHeld) return;
     this.#outbox = [];
-    const orders = Array.from(this.#pending.values(), ({ order }) => order);
+    const { orders } = this;
     if (orders.length > 0) this.#send({ tab: this.#tab, type: 'write', orders });
     for (const [id, { method, values }] of this.#asked)
       this.#send({ tab: this.#tab, type: 'ask', question: { id, method, values } });
@@ -362,7 +368,7 @@ export class Following implements WritingHost, Heir {
       done({ number: order.number, error: { code, message, facts } });
     }
     this.#pending.clear();
-    this.#overlay = null;
+    this.#uncover();
     for (const { reject } of this.#asked.values()) reject(error);
     this.#asked.clear();
     for (const resolve of this.#flushWaiters.splice(0)) resolve();

@@ -11,7 +11,14 @@ const INVITE = /[#&]invite=(hi1_[\w-]+)/;
 const placeOf = (name: string): string => `hearsay: ${name} (token)`;
 
 /** The token that an earlier link has brought for the store `name`. */
-export const keptToken = (name: string): string | undefined => storageOfPage()?.getItem(placeOf(name)) ?? undefined;
+export function keptToken(name: string): string | undefined {
+  try {
+    return localStorage.getItem(placeOf(name)) ?? undefined;
+  } catch {
+    // Denied or missing: no token was kept.
+    return undefined;
+  }
+}
 
 /** The token that the page's link brings for the store `name`; undefined: it brings none. Throws `InvitationRefused`, `TooManyTries`. */
 export async function invitedToken(name: string): Promise<string | undefined> {

@@ -18,6 +18,7 @@ import type { LeafMemory } from '../store/surroundings.ts';
 import type { WritingHost } from '../store/store-host.ts';
 import { editOf } from './intent.ts';
 import type { OwnWrites } from './own-writes.ts';
+import { rescued } from './rescue.ts';
 import {
   type Channel,
   type Done,
@@ -33,18 +34,16 @@ import {
 /** Tabs whose last order is remembered, beside those that have said goodbye. Each is in every frame, with some 15 bytes. */
 const TABS_MAX = 32;
 
-/** Marks that are no tab's: when a member was connected last; writes of all runs, and how many of them some member has. */
+/** When a member was connected last. Marks that begin with a space belong to no tab. */
 const MET = ' met';
-const WRITTEN = ' written';
-const SAVED = ' saved';
-/** Between two looks at what members have, while this tab leads. */
+/** Between two checks of the connection, and for writes that closed tabs have left, while this tab leads. */
 const REMEMBER_MS = 5_000;
 /** How exactly it is known since when the store is offline, when its tab was not closed but killed. */
 const MET_EXACT_MS = 60_000;
 
 /** What the store remembers of the members it has met. */
 export function memoryIn({ marks }: IndexedDbStorage): LeafMemory {
-  return { metMs: marks.get(MET), onlyHere: (marks.get(WRITTEN) ?? 0) - (marks.get(SAVED) ?? 0) };
+  return { metMs: marks.get(MET) };
 }
 
 /** Whoever has asked this reads next. */
@@ -76,15 +75,17 @@ export class Leading {
   #isTaken = false;
   readonly #answers: { readonly [method: string]: (...values: never[]) => unknown };
   #last: number;
-  readonly #writtenBefore: number;
-  readonly #remembering = setInterval(() => this.#remember(), REMEMBER_MS);
+  /** Orders were applied since the status was last sent. */
+  #isStatusStale = false;
+  readonly #remembering = setInterval(() => {
+    this.#remember();
+    void this.#tryRecover();
+  }, REMEMBER_MS);
 
   constructor(parts: LeadingParts) {
     this.#parts = parts;
     const { storage } = parts;
-    this.#writtenBefore = storage.marks.get(WRITTEN) ?? 0;
     storage.committing = (marks) => {
-      marks.set(WRITTEN, this.#written);
       const number = parts.own.committing(storage.last + 1);
       if (number !== undefined) this.#mark(parts.tab, number);
       const { linkCount, partedMs = marks.get(MET) } = parts.node;
@@ -92,7 +93,9 @@ export class Leading {
     };
     this.#last = parts.storage.last;
     this.#channel = leaderChannel(parts.name, (message) => this.#received(message));
-    const give = (given: string): void => {
+    const give = async (given: string): Promise<void> => {
+      // The tab that asks may be the reload of one that has left writes.
+      await this.#tryRecover();
       parts.give(given);
       // Any tab may be next.
       this.#sayWhoLeads();
@@ -109,9 +112,11 @@ export class Leading {
   readonly #tellStatus = (): void => void Promise.resolve().then(() => soon(() => this.#sayWhoLeads()));
 
   #sayWhoLeads(): void {
-    const { store, node, given } = this.#parts;
+    const { store, node, given, storage } = this.#parts;
     const { memberCount } = node.quorum;
-    this.#send({ type: 'leads', last: this.#last, memberCount, status: store.status(), given: given() });
+    const applied = new Map(storage.marks.names.map((tab) => [tab, storage.marks.get(tab)]));
+    this.#isStatusStale = false;
+    this.#send({ type: 'leads', last: this.#last, memberCount, status: store.status(), given: given(), applied });
   }
 
   #send(message: DistributiveOmit<FromLeader, 'leader'>): void {
@@ -145,13 +150,14 @@ export class Leading {
       case 'who':
         return this.#tellStatus();
       case 'write':
+        this.#isStatusStale = true;
         for (const order of message.orders) void this.#carryOut(tab, order);
         return;
       case 'ask':
         return void this.#answer(tab, message.question);
       case 'bye':
         this.#forget(tab);
-        this.#parts.storage.marks.set(tab, undefined);
+        if (message.keepsMark !== true) this.#parts.storage.marks.set(tab, undefined);
     }
   }
 
@@ -184,7 +190,34 @@ export class Leading {
       if (isOfRole(error)) return;
       done = { number, error: toldOf(error) };
     }
+    // The tab stops counting the write as unsent when it is done, so the status must count it by then.
+    if (this.#isStatusStale) this.#sayWhoLeads();
     this.#send({ type: 'done', tab, done: [done], last: this.#last });
+  }
+
+  /** Applies the writes that other tabs have left behind (rescue.ts), and resolves when they are durable. */
+  async recover(): Promise<void> {
+    const { name, storage, store } = this.#parts;
+    const copies = rescued(name, storage.birth, this.#parts.tab);
+    if (copies.length === 0) return;
+    for (const { tab, orders } of copies) {
+      for (const order of orders) {
+        try {
+          this.#begin(tab, order);
+        } catch (error) {
+          // The copy stays for the next attempt.
+          if (/^(Storage|Overloaded)/.test(toldOf(error).code)) throw error;
+          console.warn('A write of a closed tab was refused:', error);
+        }
+      }
+    }
+    await store.flush();
+    for (const { remove } of copies) remove();
+  }
+
+  /** The store reports its own failures, and the copies stay for the next attempt. */
+  #tryRecover(): Promise<void> {
+    return this.recover().catch(() => {});
   }
 
   /** null: it is done already. */
@@ -224,19 +257,14 @@ export class Leading {
     }
   }
 
-  get #written(): number {
-    return this.#writtenBefore + this.#parts.node.meter.writes;
-  }
-
   /** For the next run, which may be offline for long. */
   #remember(): void {
     const { node, store, storage } = this.#parts;
     const { leaf } = store.status();
     const { marks } = storage;
     if (leaf === undefined || leaf.offlineSinceMs !== null || node.linkCount === 0) return;
-    const saved = leaf.savedOn > 0 ? this.#written : marks.get(SAVED);
-    if (marks.get(SAVED) === saved && Date.now() - (marks.get(MET) ?? 0) < MET_EXACT_MS) return;
-    marks.set(SAVED, saved);
+    // Pending writes are committed by the node, together with its clock and this mark.
+    if (storage.pendingBytes > 0 || Date.now() - (marks.get(MET) ?? 0) < MET_EXACT_MS) return;
     marks.set(MET, Date.now());
     storage.commit().catch(() => {});
   }

@@ -13,9 +13,12 @@ export class MovingHost implements WritingHost {
   current: WritingHost | undefined;
   /** It takes no more writes. */
   isClosed = false;
+  /** Called before each write. */
+  onWrite = (): void => {};
 
   get #writing(): WritingHost {
     if (this.isClosed) throw closed();
+    this.onWrite();
     return this.#host;
   }
 

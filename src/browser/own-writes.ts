@@ -18,7 +18,8 @@ import { checkHandleOptions } from '../node/checks.ts';
 import { Commit } from '../node/group-commit.ts';
 import { type Receipt, Write } from '../node/write.ts';
 import type { Demand, WritingHost } from '../store/store-host.ts';
-import { isOfRole } from './tabs.ts';
+import { intentOf } from './intent.ts';
+import { isOfRole, type Order } from './tabs.ts';
 import { positions } from '../store/positions.ts';
 
 /** A write that may have to be done elsewhere. */
@@ -27,6 +28,15 @@ export interface Kept {
   readonly what: readonly Edit[] | { readonly removeUnder: Path };
   readonly demand: Demand;
 }
+
+/** As another tab is told to do it, without waiting for other nodes. */
+export const orderOf = ({ number, what, demand: { operationId } }: Kept): Order => ({
+  number,
+  what: 'removeUnder' in what ? what : what.map(intentOf),
+  w: undefined,
+  timeoutMs: undefined,
+  operationId,
+});
 
 /** Whoever has another tab do what was not done here. */
 export interface Heir {
@@ -150,6 +160,11 @@ export class OwnWrites implements WritingHost {
     this.#kept.splice(0, next < 0 ? this.#kept.length : next);
   }
 
+  /** The writes that are not durable yet, oldest first. */
+  get kept(): readonly Kept[] {
+    return this.#kept;
+  }
+
   /** The disk has refused what is not durable: nobody is to do it. */
   giveUp(): void {
     this.#kept = [];
@@ -157,7 +172,7 @@ export class OwnWrites implements WritingHost {
 
   /** Another tab leads: what is not durable is done there. */
   handOn(heir: Heir): void {
-    const adopted = heir.adopt(this.#kept);
+    const adopted = heir.adopt(this.#kept.splice(0));
     this.#end((kept, write) => adopted.get(kept) ?? heir.standIn(write.dots, kept.demand));
   }
 

@@ -43,7 +43,8 @@ export type ToLeader = { readonly tab: string } & (
   | { readonly type: 'who' }
   | { readonly type: 'write'; readonly orders: readonly Order[] }
   | { readonly type: 'ask'; readonly question: Question }
-  | { readonly type: 'bye' }
+  /** `keepsMark`: a copy of its writes may still be found (rescue.ts). */
+  | { readonly type: 'bye'; readonly keepsMark?: boolean }
 );
 
 /** `leader`: another one each time that a tab comes to lead. It begins with the tab's name. */
@@ -58,6 +59,8 @@ export type FromLeader = {
       readonly status: StoreStatus;
       /** What an app has given last, in whichever tab: see `Whereabouts`. Absent from a page of an earlier version. */
       readonly given?: string;
+      /** By tab, the number of its last order that `status` includes. Absent from a page of an earlier version. */
+      readonly applied?: ReadonlyMap<string, number | undefined>;
     }
   | { readonly type: 'frames'; readonly frames: readonly Pick<Frame, 'number' | 'bytes'>[] }
   | { readonly type: 'done'; readonly tab: string; readonly done: readonly Done[]; readonly last?: number }

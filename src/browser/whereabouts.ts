@@ -9,7 +9,7 @@
 import { HearsayError } from '../../crdts/error.ts';
 import type { Storage } from '../edges/storage/contract.ts';
 import { type IndexedDbStorage, openIndexedDb } from '../edges/storage/indexeddb.ts';
-import { isCleared } from '../edges/storage/indexeddb-frames.ts';
+import { denied, isCleared } from '../edges/storage/indexeddb-frames.ts';
 import { soon } from '../edges/timers.ts';
 import { DURABLE } from '../node/group-commit.ts';
 import type { Node } from '../node/node.ts';
@@ -25,7 +25,8 @@ import { Following, until } from './following.ts';
 import { Leading, memoryIn } from './leading.ts';
 import { Mirror, watchedIn } from './mirror.ts';
 import { closed, MovingHost } from './moving-host.ts';
-import { OwnWrites } from './own-writes.ts';
+import { orderOf, OwnWrites } from './own-writes.ts';
+import { Rescue, rescued } from './rescue.ts';
 import {
   type Channel,
   errorOf,
@@ -75,6 +76,9 @@ export class Whereabouts {
   readonly #election: Election;
   /** Idle while this tab leads. */
   readonly #following: Following;
+  readonly #rescue: Rescue;
+  /** Of the last time that this tab led. It has writes until they are durable or handed to `#following`. */
+  #own: OwnWrites | undefined;
   #here: Here | null = null;
   #elsewhere: Elsewhere | null = null;
   /** One move after the other. */
@@ -84,6 +88,8 @@ export class Whereabouts {
   #terms = 0;
   /** As the leader told it last. */
   #status: StoreStatus | undefined;
+  /** The number of this tab's last write that `#status` includes. */
+  #applied = 0;
   #heardStatus: (() => void) | undefined;
   /** The store stays where it is: this tab has nothing left to be done. */
   #isOver = false;
@@ -100,7 +106,11 @@ export class Whereabouts {
     this.#config = config;
     this.#openStore = openStore;
     const { name } = config;
-    this.#channel = tabChannel(name, (message) => this.#received(message));
+    try {
+      this.#channel = tabChannel(name, (message) => this.#received(message));
+    } catch (error) {
+      throw denied(name, 'BroadcastChannel', error);
+    }
     this.#following = new Following(this.#tab, config.consistency, (message) => this.#channel.send(message));
     this.#election = new Election({
       name,
@@ -108,7 +118,20 @@ export class Whereabouts {
       ask: () => this.#channel.send({ type: 'who', tab: this.#tab }),
       lead: () => void this.#move(() => this.#moveHere()),
       follow: () => this.#move(() => this.#moveElsewhere()),
+      denied: (error) => this.#failed(denied(name, 'Web Locks', error)),
     });
+    this.#rescue = new Rescue({
+      name,
+      tab: this.#tab,
+      birth: () => (this.#here?.leading ?? this.#elsewhere?.mirror)?.birth,
+      pending: () => {
+        // The leader gets them sooner by message, where the browser still delivers one.
+        this.#following.sendOutbox();
+        return this.#failure === undefined ? [...(this.#own?.kept.map(orderOf) ?? []), ...this.#following.orders] : [];
+      },
+      flush: () => this.flush(),
+    });
+    this.host.onWrite = this.#rescue.writing;
     for (const event of MOMENTS) globalThis.addEventListener?.(event, this.#onMoment, true);
   }
 
@@ -187,7 +210,7 @@ export class Whereabouts {
 
   /** Throws `StorageLocked` when another tab takes the store meanwhile: then all stays as it was. */
   async #moveHere(): Promise<void> {
-    const { name, durability } = this.#config;
+    const { name, durability, interests } = this.#config;
     const leader = `${this.#tab} ${++this.#terms}`;
     const made: { host?: WritingHost; node?: Node; own?: OwnWrites; leading?: Leading } = {};
     let lose = (_: HearsayError): void => {};
@@ -201,6 +224,8 @@ export class Whereabouts {
     let storage: IndexedDbStorage;
     let store: Store;
     let given: string;
+    // Writes that an earlier page has left are for the prefixes that it held: this page chooses its own after them.
+    let isHoldingLater: boolean;
     try {
       storage = await openIndexedDb({
         name,
@@ -212,8 +237,9 @@ export class Whereabouts {
         },
       });
       given = this.#given;
+      isHoldingLater = !this.#hasBegun && rescued(name, storage.birth, this.#tab).length > 0;
       store = await this.#openStore(storage, {
-        isOpen: this.#hasBegun,
+        isOpen: this.#hasBegun || isHoldingLater,
         given,
         memory: memoryIn(storage),
         hosted: (host, node) => Object.assign(made, { host, node }),
@@ -242,6 +268,8 @@ export class Whereabouts {
     // What this tab has ordered is done by itself now, as for any other tab; meanwhile the mirror shows it.
     this.#following.repeat();
     try {
+      await leading.recover();
+      if (isHoldingLater && interests !== undefined) await store.hold(interests);
       do {
         while (this.#following.isBusy) await Promise.race([this.#following.flush(), taken]);
         // Another tab may have taken the store since, and done what this one has ordered: then it is not in what was opened here.
@@ -256,6 +284,7 @@ export class Whereabouts {
       throw error;
     }
     this.#here = { store, host, node, own, leading };
+    this.#own = own;
     this.#elsewhere = null;
     this.host.current = own;
     before?.watches.end(null);
@@ -353,12 +382,13 @@ export class Whereabouts {
 
   #follow(
     elsewhere: Elsewhere,
-    { leader, last, status, memberCount, given }: FromLeader & { readonly type: 'leads' },
+    { leader, last, status, memberCount, given, applied }: FromLeader & { readonly type: 'leads' },
   ): void {
     if (last > elsewhere.mirror.last) this.#catchUp(elsewhere);
     if (leader !== this.#leader) this.#following.repeat();
     this.#leader = leader;
     this.#status = status;
+    this.#applied = applied?.get(this.#tab) ?? 0;
     this.#given = given ?? this.#given;
     this.#following.memberCount = memberCount;
     this.tellStatus();
@@ -425,7 +455,13 @@ export class Whereabouts {
     if (this.#here !== null) return this.#here.store.status();
     if (this.#status === undefined) throw this.#failure ?? closed();
     const failure = this.#failure === undefined ? null : { code: this.#failure.code, message: this.#failure.message };
-    return { ...this.#status, state: this.#isOver ? 'closed' : failure === null ? 'open' : 'failed', failure };
+    const state = this.#isOver ? 'closed' : failure === null ? 'open' : 'failed';
+    const { leaf, sync } = this.#status;
+    // The leader does not count what has not reached it.
+    const count = this.#following.orders.filter(({ number }) => number > this.#applied).length;
+    if (leaf === undefined || count === 0) return { ...this.#status, state, failure };
+    const unsent = { ...leaf, onlyHere: leaf.onlyHere + count, savedOn: 0 };
+    return { ...this.#status, state, failure, leaf: unsent, sync: sync === 'in sync' ? 'catching up' : sync };
   }
 
   get isReady(): boolean {
@@ -452,7 +488,10 @@ export class Whereabouts {
 
   async #end(): Promise<void> {
     const { store, own, leading } = this.#here ?? {};
-    leading?.forgetOwn();
+    this.#rescue.end();
+    // The mark keeps a copy of this tab's writes from being applied again.
+    const keepsMark = this.#rescue.hasCopied;
+    if (!keepsMark) leading?.forgetOwn();
     try {
       await store?.close();
     } catch (error) {
@@ -463,7 +502,7 @@ export class Whereabouts {
       own?.end();
       this.#following.end(closed());
       this.#elsewhere?.mirror.close();
-      if (this.#elsewhere !== null) this.#channel.send({ type: 'bye', tab: this.#tab });
+      if (this.#elsewhere !== null) this.#channel.send({ type: 'bye', tab: this.#tab, keepsMark });
       this.#elsewhere = null;
       this.host.current = undefined;
       this.#election.end();

@@ -5,13 +5,13 @@
  * (src/sync/ghosts.ts), the clocks that peers have told. Nothing here decides anything a second time, and nothing writes.
  */
 import type { PeerReport } from '../protocol/terms.ts';
-import type { DotSet } from '../../crdts/clock.ts';
 import { type Actor, type Dot, formatActor, formatDot } from '../../crdts/dot.ts';
 import type { Engine } from '../../crdts/engine.ts';
 import type { Path } from '../../crdts/path.ts';
 import type { Entry } from '../../crdts/record.ts';
 import { AHEAD_MAX_MS, type Timestamp, wallMsOf } from '../../crdts/timestamp.ts';
 import type { Wait } from '../sync/ghosts.ts';
+import type { PeerClock } from '../sync/peer-clock.ts';
 import type { Identity } from '../cluster/identity.ts';
 import type { NamedDot } from './reports.ts';
 import type { Journal } from './journal.ts';
@@ -34,7 +34,7 @@ export interface Subject {
 
 export interface Told {
   /** The last clock of another member that is known; undefined: it was not met in this run. */
-  clockOf(node: string): DotSet | undefined;
+  clockOf(node: string): PeerClock | undefined;
   /** What a ghost is kept for. */
   waitsOf(ghost: Dot): readonly Wait[];
   /** How another member looks from here. */

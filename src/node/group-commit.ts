@@ -111,6 +111,8 @@ export interface GroupCommitParts {
   readonly now: () => Now;
   /** Carries out an action, then what follows from it. After the node's end it does nothing. */
   readonly run: (action: () => void) => void;
+  /** Called last before each commit: what it puts into the storage is part of that commit. */
+  readonly committing: () => void;
   /** As `NodeEvents.sealed`. */
   readonly sealed: (changed: readonly Path[] | null) => void;
   /** The disk has failed: `fail` is to follow. */
@@ -237,7 +239,7 @@ export class GroupCommit {
 
   /** Hands the open commit to the disk, and opens the next one. */
   #seal(): void {
-    const { storage, now, sealed, failed } = this.#parts;
+    const { storage, now, committing, sealed, failed } = this.#parts;
     const commit = this.#open;
     commit.sealed();
     const openedMs = this.#openedMs;
@@ -245,6 +247,7 @@ export class GroupCommit {
     const writingMs = this.#openWritingMs;
     this.#openWritingMs = 0;
     const batch = this.#replica.isDirty ? this.#replica.seal(now()) : undefined;
+    committing();
     storage.commit().then(() => {
       this.#measure(commit, openedMs, sealedMs, writingMs);
       this.#durable(commit, batch);

@@ -34,8 +34,10 @@ import type { MemberEntry } from '../cluster/membership.ts';
 import type { ListedToken } from '../cluster/tokens.ts';
 import { Quorum } from './quorum.ts';
 import { RemovalWaiters, type Removing } from './removing.ts';
+import { UnsentWrites } from './unsent-writes.ts';
 import { type WaitOptions, Waiters } from './waiters.ts';
 import type { ReplicaCore, ReplicaMeasures, ReplicaStatus } from '../replica/contract.ts';
+import type { Removals } from '../replica/removals.ts';
 
 export interface NodeEvents {
   /** A batch was sealed, and these paths have changed in it; null: too many to note. The clock contains it, and nothing later. */
@@ -52,9 +54,11 @@ export interface NodeEvents {
   readonly failed: (error: HearsayError, lostCount: number) => void;
 }
 
+type NodeReplica = ReplicaCore & { readonly engine: Engine; readonly removals: Removals };
+
 export interface NodeOptions {
   readonly storage: Storage;
-  readonly replica: ReplicaCore & { readonly engine: Engine };
+  readonly replica: NodeReplica;
   readonly logger: Logger;
   readonly events: NodeEvents;
   /** Absent: nothing is traced. */
@@ -84,7 +88,7 @@ export class Node {
   /** What is waited for at other members. */
   readonly quorum: Quorum;
   readonly #storage: Storage;
-  readonly #replica: ReplicaCore & { readonly engine: Engine };
+  readonly #replica: NodeReplica;
   readonly #logger: Logger;
   readonly #events: NodeEvents;
   #isLastTurn = false;
@@ -96,6 +100,8 @@ export class Node {
 
   readonly #commits: GroupCommit;
   readonly #removals = new RemovalWaiters();
+  /** null: this node is a member. */
+  readonly #unsent: UnsentWrites | null;
   readonly #leaving = new Waiters<'leave'>();
 
   readonly #links = new Map<LinkId, Connection>();
@@ -117,12 +123,16 @@ export class Node {
     this.#replica = replica;
     this.#logger = logger;
     this.#events = events;
+    const { identity } = this.subject();
+    this.#unsent =
+      identity.self.role === 'leaf' ? new UnsentWrites(replica.engine, (actor) => identity.isOwn(actor)) : null;
     this.#commits = new GroupCommit({
       storage,
       replica,
       meter: this.meter,
       now,
       run: (action) => this.#run(action),
+      committing: () => this.#unsent?.save(),
       sealed: (changed) => events.sealed(changed),
       failed: (cause) => this.#fail(cause),
     });
@@ -167,6 +177,7 @@ export class Node {
     const begin = now();
     const dots = this.#apply(edits, begin, follower?.span.context);
     this.meter.writes++;
+    this.#unsent?.written(dots);
     if (follower !== undefined) this.#commits.open.follow(follower);
     this.#commits.schedule();
     write.settle(this.#commits.open, dots);
@@ -288,6 +299,38 @@ export class Node {
     if (this.#failure !== undefined) return Promise.reject(this.#failure);
     if (this.#state === 'closed') return Promise.reject(closedError());
     return this.#commits.read(read);
+  }
+
+  /** On a leaf: the number of the user's writes that no member is known to have. */
+  unsentCount(): number {
+    this.#updateUnsent();
+    return (this.#unsent?.count ?? 0) + this.#replica.removals.notes.size;
+  }
+
+  /** On a leaf: whether this member lacks one of the user's writes, including those that the token does not allow it to send. */
+  isLacking(member: string): boolean {
+    if (this.#state !== 'open') return false;
+    const behind = this.subject().told?.clockOf(member)?.behind;
+    return behind === undefined || this.#unsent?.writtenAmong(behind).isEmpty === false;
+  }
+
+  #updateUnsent(): void {
+    const unsent = this.#unsent;
+    if (unsent === null || this.#state === 'failed' || this.#state === 'closed') return;
+    // The writes of a large removal are counted when it ends.
+    if (!this.#replica.removals.isIdle) return;
+    const { members, told } = this.subject();
+    const lacking = members.flatMap((member) => told?.clockOf(member)?.behind ?? []);
+    if (lacking.length === 0) return;
+    const before = unsent.count;
+    try {
+      unsent.update(lacking.reduce((all, each) => all.intersect(each)));
+    } catch (error) {
+      return this.#fail(error);
+    }
+    // Other changes go with the next commit. After the last acknowledgement there may be none before the process ends.
+    if (before > 0 && unsent.count === 0) this.#commits.begin();
+    this.#commits.schedule();
   }
 
   /** For the questions of src/inspect. */
@@ -443,6 +486,7 @@ export class Node {
       case 'outcome':
         return this.quorum.answered(effect.outcome);
       case 'removed':
+        this.#unsent?.add(effect.removed.events);
         return this.#removals.over(effect.removed, this.#commits.open);
       case 'traced':
         return this.#followReceived(effect.node, effect.context);
@@ -496,6 +540,7 @@ export class Node {
     this.#isMoved = true;
     soon(() => {
       this.#isMoved = false;
+      this.#updateUnsent();
       this.#events.moved();
     });
   }
@@ -503,6 +548,8 @@ export class Node {
   // ---------------------------------------------------------------- the end
 
   #fail(cause: unknown): void {
+    // The storage takes back what is not durable, without telling the engine.
+    this.#replica.engine.lists.forget('');
     if (this.#state === 'failed' || this.#state === 'closed') return;
     const failure = failureOf(cause);
     const isClosing = this.#state === 'closing';
@@ -549,6 +596,8 @@ export class Node {
       this.#rejectWaiters(closedError());
       if (this.#state === 'closing') {
         await this.flush();
+        this.#updateUnsent();
+        this.#run(() => this.#unsent?.save());
         this.#run(() => this.#replica.close(now()));
         await this.flush();
         this.#removals.postpone(DURABLE, closedError());

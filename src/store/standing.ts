@@ -16,7 +16,7 @@ import type { ReplicaStatus } from '../replica/contract.ts';
 import type { LeafMemory } from './surroundings.ts';
 
 export interface LeafStatus {
-  /** Writes that no member is known to have: they are on this device alone. */
+  /** The user's writes that no member is known to have, including those of earlier runs. A batch counts as one. */
   readonly onlyHere: number;
   /** Members that are known to have all that is here. */
   readonly savedOn: number;
@@ -50,15 +50,18 @@ export class Standing {
   /** Where what is here is, as far as members have told. */
   leaf(): LeafStatus {
     const { links, members } = this.#node.status();
-    const lacking = members.flatMap(({ isCurrent: counts, peer }) => (counts ? [peer?.eventsToSend ?? []].flat() : []));
-    const { metMs, onlyHere = 0 } = this.#memory ?? {};
+    const onlyHere = this.#node.unsentCount();
+    const complete = members.filter(
+      ({ node, isCurrent: counts, peer }) =>
+        onlyHere === 0 && counts && peer?.eventsToSend === 0 && !this.#node.isLacking(node),
+    );
     const isOffline = !hasMember(links);
     // The connection to one that is lost may take another moment to end.
     this.#missedMs = isOffline && this.#hasMet ? (this.#missedMs ?? Date.now()) : undefined;
     return {
-      onlyHere: lacking.length === 0 ? onlyHere + this.#node.meter.writes : Math.min(...lacking),
-      savedOn: lacking.filter((count) => count === 0).length,
-      offlineSinceMs: isOffline ? (this.#node.partedMs ?? this.#missedMs ?? metMs ?? null) : null,
+      onlyHere,
+      savedOn: complete.length,
+      offlineSinceMs: isOffline ? (this.#node.partedMs ?? this.#missedMs ?? this.#memory?.metMs ?? null) : null,
     };
   }
 
@@ -66,10 +69,12 @@ export class Standing {
     return this.isAlone || this.#hasMet;
   }
 
-  /** The replica knows of members alone, and holds itself for in sync while there is none: not of whom it is to meet. */
+  /** The replica knows of members alone, and holds itself for in sync while there is none: not of whom it is to meet. A leaf with unsent writes is never in sync. */
   status(): ReplicaStatus {
     const status = this.#node.status();
-    return this.isReady || hasMember(status.links) ? status : { ...status, sync: 'cut off' };
+    const hasUnsent = status.role === 'leaf' && this.#node.unsentCount() > 0;
+    if (hasMember(status.links)) return hasUnsent ? { ...status, sync: 'catching up' } : status;
+    return this.isReady && !hasUnsent ? status : { ...status, sync: 'cut off' };
   }
 
   /**

@@ -31,8 +31,6 @@ export interface ServingParts {
 export interface LeafMemory {
   /** Wall time at which a member was connected last. */
   readonly metMs: number | undefined;
-  /** Writes of earlier runs that no member is known to have. */
-  readonly onlyHere: number;
 }
 
 /** A port that is served. */

@@ -15,7 +15,7 @@ export const KEY_SPACES: Readonly<Record<string, string>> = {
   e: 'rows without dots',
   s: 'shared residue',
   u: 'the union of all residue',
-  h: 'which keys a leaf is to hold, where that has changed',
+  h: 'the state of a leaf: which keys it is to hold, and which of its writes no member has',
   w: 'what was seen of some paths before a leaf came to hold others',
   c: 'the clock',
   f: 'the floors',

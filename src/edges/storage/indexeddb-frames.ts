@@ -55,6 +55,7 @@ export class Database {
   /** undefined: not known yet. */
   #birth: Birth | undefined;
   #connection: IDBDatabase | null = null;
+  #hasConnected = false;
   #isClosed = false;
   readonly #transactions = new Set<IDBTransaction>();
   #freezeCount = 0;
@@ -229,6 +230,7 @@ export class Database {
       request.result.createObjectStore(OWNER).put(randomName(), BIRTH);
     };
     const connection = await answered(request);
+    this.#hasConnected = true;
     const forget = (): void => {
       if (this.#connection === connection) this.#connection = null;
     };
@@ -281,6 +283,8 @@ export class Database {
       const text = `The store ${name} in this browser was opened by a newer version of this app: reload the page.`;
       return new HearsayError('FormatTooNew', text, { name }, error);
     }
+    // Browsers disagree on the error: SecurityError, InvalidStateError, UnknownError, or no `indexedDB` at all.
+    if (!this.#hasConnected) return denied(name, 'IndexedDB', error);
     const text = `The store ${name} in this browser failed (${messageOf(error)}). What was committed before is kept, the rest was dropped.`;
     return new HearsayError('StorageFailed', text, { name }, error);
   }
@@ -290,6 +294,12 @@ const randomName = (): string => crypto.getRandomValues(new Uint32Array(4)).join
 
 const isNamed = (error: unknown, name: string): boolean => (error as { name?: unknown } | null)?.name === name;
 const isFull = (error: unknown): boolean => isNamed(error, 'QuotaExceededError');
+
+/** `feature`: what the browser refuses to this page, or does not have. */
+export function denied(name: string, feature: string, cause: unknown): HearsayError {
+  const text = `Cannot open the store ${name}: ${feature} is not available to this page (${messageOf(cause)}). Allow cookies and site data for this site, add allow-same-origin to a sandboxed frame, or open the store with storage: 'memory'.`;
+  return new HearsayError('StorageFailed', text, { name, denied: feature }, cause);
+}
 
 function cleared(name: string): HearsayError {
   const text = `The browser has removed the data of the store ${name}: its user has cleared it, or room was short. Open it again to begin anew.`;

@@ -1,0 +1,169 @@
+/**
+ * Keeps the writes of a page that is closed before they are durable.
+ *
+ * A page that is being left gets no further task, so neither a group commit nor a message to another tab is certain to happen. Committing
+ * the IndexedDB transaction early is not an option: it must be able to abort when another tab has taken the store. So the tab copies its
+ * pending writes to `localStorage`, which is synchronous. The tab that leads, now or at the next visit, applies the copy and removes it.
+ *
+ *     pagehide, hidden, beforeunload, freeze ─▶ copy ─┬─ the page lives on, the writes become durable ─▶ this tab removes it
+ *     a write in a handler of these, or in a microtask ┘└─ the page is gone ─▶ the leader applies and removes it
+ *
+ * Always true: a copy holds the numbered orders of one tab, so the leader's marks (leading.ts) keep each from being applied twice.
+ * Known limit: `localStorage` holds about 5 MB for a site. If the writes do not fit, only the oldest are copied.
+ */
+import { fromByteString, toByteString } from '../../crdts/bytes.ts';
+import type { Birth } from '../edges/storage/indexeddb-frames.ts';
+import { soon } from '../edges/timers.ts';
+import type { Order } from './tabs.ts';
+
+export interface Rescued {
+  readonly tab: string;
+  readonly orders: readonly Order[];
+  /** To be called once the orders are durable. */
+  readonly remove: () => void;
+}
+
+type Copy = [[birth: Birth, tab: string], ...Order[]];
+
+export interface RescueParts {
+  readonly name: string;
+  readonly tab: string;
+  readonly birth: () => Birth | undefined;
+  /** This tab's writes that are not known to be durable, oldest first. */
+  readonly pending: () => readonly Order[];
+  /** Settles when there are none. */
+  readonly flush: () => Promise<void>;
+}
+
+const EVENTS = ['beforeunload', 'visibilitychange', 'freeze', 'pagehide', 'pageshow'] as const;
+
+/** In characters: the usual quota of `localStorage`. It also bounds the time that a copy takes. */
+const COPY_LENGTH_MAX = 5 * 2 ** 20;
+
+const prefixOf = (name: string): string => `hearsay: ${name} (unsaved) `;
+
+export class Rescue {
+  readonly #parts: RescueParts;
+  /** Each copy has a key of its own, so that a leader never removes a newer copy than it has applied. */
+  #copyCount = 0;
+  /** One of the events is being handled. */
+  #isLeaving = false;
+  /** Between `pagehide` and `pageshow`. */
+  #isGone = false;
+  #isScheduled = false;
+
+  constructor(parts: RescueParts) {
+    this.#parts = parts;
+    for (const event of EVENTS) globalThis.addEventListener?.(event, this.#onEvent, true);
+  }
+
+  /** A leader may have seen a copy, and may still apply it. */
+  get hasCopied(): boolean {
+    return this.#copyCount > 0;
+  }
+
+  get #key(): string {
+    return `${prefixOf(this.#parts.name)}${this.#parts.tab} ${this.#copyCount}`;
+  }
+
+  readonly #onEvent = ({ type }: Event): void => {
+    if (type.startsWith('page')) this.#isGone = type === 'pagehide';
+    this.#isLeaving = true;
+    soon(() => (this.#isLeaving = false));
+    this.#copy();
+  };
+
+  /** To be called with each write. All writes of one handler share a copy. */
+  readonly writing = (): void => {
+    if (this.#isScheduled || !(this.#isLeaving || this.#isGone)) return;
+    this.#isScheduled = true;
+    queueMicrotask(() => {
+      this.#isScheduled = false;
+      this.#copy();
+    });
+  };
+
+  #copy(): void {
+    const { tab, birth, pending, flush } = this.#parts;
+    this.#remove();
+    const orders = pending();
+    if (orders.length === 0) return;
+    const count = ++this.#copyCount;
+    const lines = [JSON.stringify([birth(), tab])];
+    let length = 0;
+    // Without `w`: nobody is left to wait for other nodes.
+    for (const { number, what, operationId } of orders) {
+      const line = JSON.stringify({ number, what, operationId }, toJson);
+      if ((length += line.length) > COPY_LENGTH_MAX) break;
+      lines.push(line);
+    }
+    while (lines.length > 1 && !put(this.#key, `[${lines.join()}]`)) lines.length = (lines.length + 1) >> 1;
+    if (lines.length <= orders.length)
+      console.warn('Some writes do not fit localStorage: they are lost if this page closes now.');
+    // A write that was rejected must not be applied later, unless it failed because the page was left.
+    flush().then(
+      () => count === this.#copyCount && this.#remove(),
+      () => count === this.#copyCount && !this.#isGone && this.#remove(),
+    );
+  }
+
+  #remove(): void {
+    if (this.hasCopied) remove(this.#key);
+  }
+
+  /** The store is closed in this tab. */
+  end(): void {
+    for (const event of EVENTS) globalThis.removeEventListener?.(event, this.#onEvent, true);
+  }
+}
+
+/** The copies that tabs other than `ownTab` have left. Removes those that are corrupt, or belong to a store that was deleted. */
+export function rescued(name: string, birth: Birth | undefined, ownTab: string): Rescued[] {
+  const prefix = prefixOf(name);
+  return keys().flatMap((key) => {
+    if (!key.startsWith(prefix) || key.startsWith(prefix + ownTab)) return [];
+    try {
+      const [[of, tab], ...orders] = JSON.parse(localStorage.getItem(key) ?? '', fromJson) as Copy;
+      if (of === birth && orders.every(({ number }) => Number.isSafeInteger(number)))
+        return { tab, orders, remove: () => remove(key) };
+    } catch {
+      // Corrupt, or its tab has just removed it.
+    }
+    remove(key);
+    return [];
+  });
+}
+
+/** None where `localStorage` is denied, or missing as in a worker. */
+function keys(): string[] {
+  try {
+    return Object.keys(localStorage);
+  } catch {
+    return [];
+  }
+}
+
+/** False where there is no room, or no `localStorage`. */
+function put(key: string, text: string): boolean {
+  try {
+    localStorage.setItem(key, text);
+    return true;
+  } catch {
+    return false;
+  }
+}
+
+function remove(key: string): void {
+  if (keys().includes(key)) localStorage.removeItem(key);
+}
+
+/** JSON lacks the types of two fields of an `Intent`. */
+function toJson(this: Record<string, unknown>, field: string, value: unknown): unknown {
+  if (field === 'body' && value !== undefined) return btoa(toByteString(this[field] as Uint8Array));
+  return field === 'replaces' ? [...(value as Set<string>)] : value;
+}
+
+function fromJson(field: string, value: unknown): unknown {
+  if (field === 'body') return fromByteString(atob(value as string));
+  return field === 'replaces' ? new Set(value as string[]) : value;
+}
