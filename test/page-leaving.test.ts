@@ -5,6 +5,7 @@ import type { Order } from '../src/browser/tabs.ts';
 import type { OpenOptions, Store } from '../src/index.ts';
 import { findBrowser, openTab, Profile, serveSite, type Site, type Tab } from './support/browser.ts';
 import { eventually } from './support/eventually.ts';
+import { fakeLocalStorage } from './support/local-storage.ts';
 
 /** Globals of the page. */
 declare const hearsay: { open(options: OpenOptions): Promise<Store> };
@@ -149,14 +150,7 @@ describe('the copy in localStorage', () => {
 
   /** Leaves a page with these pending writes. Returns the items of a `localStorage` that takes `quota` characters. */
   function leave(whats: readonly Order['what'][], quota: number): Record<string, string> {
-    const items: Record<string, string> = Object.create({
-      getItem: (key: string) => items[key] ?? null,
-      removeItem: (key: string) => delete items[key],
-      setItem(key: string, text: string) {
-        if (text.length > quota) throw new DOMException('full', 'QuotaExceededError');
-        items[key] = text;
-      },
-    });
+    const items = fakeLocalStorage(quota);
     const page = new EventTarget();
     vi.stubGlobal('localStorage', items);
     vi.stubGlobal('addEventListener', page.addEventListener.bind(page));

@@ -18,7 +18,10 @@ import { openIndexedDb } from '../src/edges/storage/indexeddb.ts';
 import { generateKey, type HearsayError, type OpenOptions, open as openNode, type Store } from '../src/index.ts';
 import { eventually } from './support/eventually.ts';
 import { runs } from './support/effort.ts';
+import { fakeLocalStorage } from './support/local-storage.ts';
 import { FakeLocks } from './support/locks.ts';
+
+Object.assign(globalThis, { localStorage: fakeLocalStorage() });
 
 let count = 0;
 const newName = (): string => `tabs ${++count}`;

@@ -99,7 +99,7 @@ export class Rescue {
     }
     while (lines.length > 1 && !put(this.#key, `[${lines.join()}]`)) lines.length = (lines.length + 1) >> 1;
     if (lines.length <= orders.length)
-      console.warn('Some writes do not fit localStorage: they are lost if this page closes now.');
+      console.warn('Cannot copy some writes to localStorage: they are lost if this page closes now.');
     // A write that was rejected must not be applied later, unless it failed because the page was left.
     flush().then(
       () => count === this.#copyCount && this.#remove(),
