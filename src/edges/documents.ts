@@ -49,7 +49,7 @@ async function readAs(kind: string, chunks: readonly Uint8Array[]): Promise<Pick
 }
 
 async function readYjs(chunks: readonly Uint8Array[]): Promise<Pick<LegibleDocument, 'text' | 'value'>> {
-  const { AbstractType, Doc, applyUpdate } = await import('yjs');
+  const { AbstractType, Doc, applyUpdate } = await import(/* webpackIgnore: true */ 'yjs');
   /** A document inside another is kept on its own: here it has no more than a name. */
   const plain = (value: unknown): Value => {
     if (value instanceof Doc) return { subdocument: value.guid };
@@ -90,7 +90,7 @@ function itemsOf({ _start }: { readonly _start: unknown }): Item[] {
 }
 
 async function readAutomerge(chunks: readonly Uint8Array[]): Promise<Pick<LegibleDocument, 'text' | 'value'>> {
-  const { init, loadIncremental, toJS } = await import('@automerge/automerge');
+  const { init, loadIncremental, toJS } = await import(/* webpackIgnore: true */ '@automerge/automerge');
   let doc = init<Record<string, unknown>>();
   for (const chunk of chunks) doc = loadIncremental(doc, chunk);
   return { value: toJS(doc) as Value };

@@ -114,7 +114,8 @@ export async function joinSwarm(options: SwarmOptions): Promise<Swarm> {
   };
 }
 
-const loadPackage = (): Promise<HyperswarmModule> => import('hyperswarm') as Promise<HyperswarmModule>;
+const loadPackage = (): Promise<HyperswarmModule> =>
+  import(/* webpackIgnore: true */ 'hyperswarm') as Promise<HyperswarmModule>;
 
 function missing(cause: unknown): HearsayError {
   const isAbsent = (cause as NodeJS.ErrnoException | null)?.code === 'ERR_MODULE_NOT_FOUND';
