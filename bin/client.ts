@@ -6,6 +6,7 @@ import { type IncomingMessage, request as httpRequest } from 'node:http';
 import { request as httpsRequest } from 'node:https';
 import { Client, ClientError, type Fetch, nodeUrl } from '../src/client/index.ts';
 import { usageFailure } from './failure.ts';
+import { oneLine, paint } from './output.ts';
 import { isLoopbackHost } from './platform.ts';
 import { readText } from './text-file.ts';
 
@@ -52,17 +53,27 @@ const overNodeHttp: Fetch = (target, { method, headers, body, signal }) => {
       headers: { ...headers, ...(bytes && { 'content-length': bytes.length }) },
       signal,
     });
-    request.once('response', (response: IncomingMessage) =>
+    request.once('response', (response: IncomingMessage) => {
+      warnOnce(headerText(response.headers['hearsay-warning']));
       resolve({
         status: response.statusCode ?? 0,
         headers: { get: (name) => headerText(response.headers[name]) },
         body: response as AsyncIterable<Uint8Array>,
-      }),
-    );
+      });
+    });
     request.once('error', reject);
     request.end(bytes);
   });
 };
+
+let lastWarning: string | null = null;
+
+/** A command may send thousands of requests that all get the same warning. */
+function warnOnce(text: string | null): void {
+  if (text === null || text === lastWarning) return;
+  lastWarning = text;
+  process.stderr.write(`${paint('warning:', 'yellow', process.stderr)} ${oneLine(text)}\n`);
+}
 
 const headerText = (value: string | readonly string[] | undefined): string | null =>
   typeof value === 'string' ? value : (value?.join(', ') ?? null);

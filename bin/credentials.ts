@@ -28,6 +28,7 @@ import { note, oneLine } from './output.ts';
 import { isLoopbackHost, withVariable } from './platform.ts';
 import { promptHidden } from './prompt.ts';
 import { readText } from './text-file.ts';
+import { syncDirectory } from './sync-directory.ts';
 
 export interface CredentialOptions {
   readonly dir: string;
@@ -209,6 +210,7 @@ function makeDirectory(dir: string): void {
   if (existsSync(dir)) return;
   makeDirectory(dirname(dir));
   mkdirSync(dir);
+  syncDirectory(dirname(dir));
 }
 
 function notWritable(dir: string, cause: unknown): HearsayError {

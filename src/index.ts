@@ -75,6 +75,7 @@ export type { PeersStatus } from './node/network.ts';
 export type { Level } from './quorum/levels.ts';
 export { type OpenReadOnlyOptions, openReadOnly, type ReadOnlyStore } from './store/read-only.ts';
 export type { MemberReport, ReplicaStatus } from './replica/contract.ts';
+export type { ClockTrouble } from './replica/wall-clock.ts';
 export type { Scope } from './node/scope.ts';
 export {
   type Copies,

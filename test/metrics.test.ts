@@ -344,6 +344,7 @@ describe('labels', () => {
       actors: 0,
       hasResidue: false,
       wentBack: false,
+      clockTrouble: null,
       members: [],
       isReturning: false,
       isRemoved: false,

@@ -11,7 +11,7 @@ import { describe, expect, test } from 'vitest';
 import { HearsayError } from '../crdts/error.ts';
 import type { Handles, Place } from '../crdts/handles.ts';
 import { Replica } from '../crdts/replica.ts';
-import { AHEAD_MAX_MS, HybridTime, wallMsOf } from '../crdts/timestamp.ts';
+import { AHEAD_MAX_MS, HybridTime, LEAD_MAX_MS, wallMsOf } from '../crdts/timestamp.ts';
 import { actorOf, codeOf } from './support/arbitraries.ts';
 import { runs } from './support/effort.ts';
 import { type Act, type Leaf, World } from './support/model.ts';
@@ -398,7 +398,7 @@ describe('timestamps', { timeout: LONG_MS }, () => {
     );
   });
 
-  test('[time] never runs backwards, and never falls behind what it has seen and believes', () => {
+  test('[time] runs backwards only when far ahead of the wall clock, and never falls behind what it has seen and believes', () => {
     fc.assert(
       fc.property(
         fc.array(fc.record({ wallMs: fc.integer({ min: -10, max: 2e12 }), seen: fc.integer({ min: 0, max: 3e15 }) })),
@@ -409,7 +409,9 @@ describe('timestamps', { timeout: LONG_MS }, () => {
             const isBelieved = time.observe(seen, wallMs);
             expect(isBelieved).toBe(seen <= (wallMs + AHEAD_MAX_MS) * 1_000);
             const next = time.next(wallMs);
-            expect(next).toBeGreaterThan(last);
+            const leadMax = (wallMs + LEAD_MAX_MS) * 1_000;
+            if (last <= leadMax) expect(next).toBeGreaterThan(last);
+            expect(next).toBeLessThanOrEqual(leadMax + 1);
             if (isBelieved) expect(next).toBeGreaterThan(seen);
             expect(next).toBeGreaterThanOrEqual(wallMs * 1_000);
             last = next;

@@ -1,6 +1,7 @@
 /** The commands that take care of data: verify, backup and restore, export, compact. */
 import { createWriteStream } from 'node:fs';
 import { open, realpath, rename, rm, stat } from 'node:fs/promises';
+import { dirname } from 'node:path';
 import { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { backupSince, compact, type Lost, restore } from '../../src/index.ts';
@@ -12,6 +13,7 @@ import { isTerminal, note, oneLine, print, printJson, valueCell } from '../outpu
 import { isRecoded, ownCommand } from '../platform.ts';
 import { Progress } from '../progress.ts';
 import { sourceOf, type NodeOptions } from '../source.ts';
+import { syncDirectory } from '../sync-directory.ts';
 import { tellOfWildcards } from '../wildcards.ts';
 
 const count = (number: number): string => number.toLocaleString('en-US');
@@ -147,6 +149,7 @@ async function whole(file: string, write: (part: string) => Promise<void>): Prom
       await handle.close();
     }
     await rename(part, file);
+    syncDirectory(dirname(file));
   } catch (error) {
     await rm(part, { force: true });
     throw systemFailure(file, error);

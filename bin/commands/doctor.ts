@@ -4,6 +4,7 @@
  *
  * Findings are `good`, `bad` (something does not work, or will not), `warning` (it works, and somebody should know) or `skipped`
  * (could not be looked at, and why). Exit code 1 when one is bad. Nothing is changed: the one file it writes it takes away.
+ * Multicast is sent only if the node uses LAN discovery, or with `--lan`.
  */
 import type { NodeOptions } from '../source.ts';
 import { randomBytes } from 'node:crypto';
@@ -20,10 +21,12 @@ import { EXIT, type Failure, failureOf } from '../failure.ts';
 import { bytesText } from '../format.ts';
 import { oneLine, paint, print, printJson } from '../output.ts';
 import { isLoopbackHost } from '../platform.ts';
-import { problemsOf, SKEW_MS } from './status.ts';
+import { clockTroubleOf, problemsOf, SKEW_MS } from './status.ts';
 
 export interface DoctorOptions extends NodeOptions {
   readonly dir: string;
+  /** Test multicast and look for nodes on the LAN, whether or not a node uses LAN discovery. */
+  readonly lan?: boolean;
 }
 
 export type State = 'good' | 'warning' | 'bad' | 'skipped';
@@ -43,11 +46,15 @@ const bad = (text: string, todo: string): Found => ({ state: 'bad', text, todo }
 const warning = (text: string, todo: string): Found => ({ state: 'warning', text, todo });
 const skipped = (text: string): Found => ({ state: 'skipped', text, todo: null });
 
-export async function doctor({ json, dir, ...options }: DoctorOptions, version: string): Promise<void> {
+export async function doctor({ json, dir, lan, ...options }: DoctorOptions, version: string): Promise<void> {
   const { status, refusal } = await statusOf(options);
   const isHere = isLoopbackHost(connect(options).url.hostname);
   // A node that runs here says itself where its data is.
   const home = (isHere ? status?.storage.dir : null) ?? resolve(dir);
+  const isLanWanted = lan === true || (status !== null && status.peers.discovery !== null);
+  const noLan = skipped(
+    `${status === null ? 'no node is known to use' : 'the node does not use'} LAN discovery: --lan tests it anyway`,
+  );
   const checks: readonly (readonly [name: string, check: () => Promise<readonly Found[]> | readonly Found[]])[] = [
     ['versions', () => checkVersions(version)],
     ['packages', () => checkPackages()],
@@ -55,10 +62,10 @@ export async function doctor({ json, dir, ...options }: DoctorOptions, version: 
     ['directory', () => checkDirectory(home)],
     ['keys', () => checkKeys(home)],
     ['node', () => (refusal === null ? checkNode(status, options.url) : [refusalFinding(refusal)])],
-    ['clocks', () => checkClocks(status)],
+    ['clocks', () => [...checkOwnClock(status), ...checkClocks(status)]],
     ['members', () => checkMembers(status)],
-    ['multicast', () => checkMulticast()],
-    ['LAN', () => checkLan(status)],
+    ['multicast', () => (isLanWanted ? checkMulticast() : [noLan])],
+    ['LAN', () => (isLanWanted ? checkLan(status) : [noLan])],
   ];
   let isWell = true;
   for (const [check, look] of checks) {
@@ -270,6 +277,15 @@ function checkPort(url: string): Promise<Found> {
   });
 }
 
+const USE_NTP = 'Let all machines ask a time server: timedatectl set-ntp true, or the like.';
+
+/** Trouble that may be over already is a warning. */
+function checkOwnClock(status: Status | null): Found[] {
+  if (status === null) return [];
+  const finding = status.clockTrouble?.kind === 'unset' ? bad : warning;
+  return clockTroubleOf(status).map((text) => finding(text, USE_NTP));
+}
+
 function checkClocks(status: Status | null): Found[] {
   if (status === null) return [skipped('of other nodes nothing is known while none runs here')];
   const skews = status.links.flatMap(({ name, clockSkewMs }) => (clockSkewMs === null ? [] : [{ name, clockSkewMs }]));
@@ -283,7 +299,7 @@ function checkClocks(status: Status | null): Found[] {
       ),
     ];
   const text = `clocks are up to ${(most / 1_000).toFixed(1)} s apart: of concurrent writes the wrong one may win`;
-  return [bad(text, 'Let all machines ask a time server: timedatectl set-ntp true, or the like.')];
+  return [bad(text, USE_NTP)];
 }
 
 /** For a member to answer at one of its addresses. */

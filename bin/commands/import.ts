@@ -4,6 +4,9 @@
  * Text in a foreign encoding and numbers that JSON would change are faults of the whole file, of the program that wrote it. A file
  * is looked through for them before anything is written; a pipe cannot be read twice, and is looked at as it comes. A line that is
  * wrong in itself ends the import where it stands: what came before it is written, and it is said how to go on behind it.
+ *
+ * An export has a header line and an end line. A header without an end line means that the file is truncated: its lines are
+ * imported, and the command fails. A file without a header was not written by `hearsay export` and needs no end line.
  */
 import { stat } from 'node:fs/promises';
 import { parseJson } from '../../src/client/index.ts';
@@ -53,6 +56,8 @@ export async function importValues(file: string, { json, skip = 0, ...options }:
   let bytes = 0;
   let isWhole = false;
   let itemCount = 0;
+  /** Headers minus end lines: several exports may be concatenated, or sorted. */
+  let openCount = 0;
   let fault: Failure | undefined;
   let isCut = false;
   let items: Item[] = [];
@@ -95,6 +100,7 @@ export async function importValues(file: string, { json, skip = 0, ...options }:
       for (const line of lines) {
         lineCount++;
         bytes += Buffer.byteLength(line) + 1;
+        openCount += nestingOf(line);
         if (lineCount <= skip || isBlank(line)) continue;
         if (fault !== undefined) throw fault;
         const item = itemOf(line, lineCount);
@@ -117,6 +123,7 @@ export async function importValues(file: string, { json, skip = 0, ...options }:
     }
     if (items.length > 0) await sendAll();
     if (fault !== undefined) throw isCut ? cutOff(lineCount, fault) : fault;
+    if (openCount > 0) throw truncated(lineCount);
   } catch (error) {
     tellDone();
     throw error;
@@ -188,6 +195,27 @@ const cutOff = (at: number, cause: Failure): Failure =>
     cause,
     hint: 'All lines before that one are imported. Copy the file again, and import it: what is so already is left alone.',
   });
+
+/** 1 for the header of an export, -1 for its end line, else 0. It never fails, so it also works on lines that are skipped. */
+function nestingOf(line: string): number {
+  if (!/"(?:export|end)"\s*:/.test(line)) return 0;
+  try {
+    const json = JSON.parse(line.trim()) as object;
+    return 'key' in json ? 0 : Number('export' in json) - Number('end' in json);
+  } catch {
+    return 0;
+  }
+}
+
+const truncated = (lineCount: number): Failure =>
+  new Failure(
+    EXIT.failed,
+    'InvalidItem',
+    `the export is truncated: its end line is missing from the ${count(lineCount)} lines read`,
+    {
+      hint: 'Those lines are imported. Copy or export the file again and import it. If you shortened it on purpose, remove its first line.',
+    },
+  );
 
 function objectOf(line: string, at: number): object | Failure {
   let json: unknown;

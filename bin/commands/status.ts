@@ -28,7 +28,8 @@ export async function status({ json, ...options }: NodeOptions): Promise<void> {
 /** `rows`: of the screen, one of which the shell takes for its prompt; 0 where there is no end. */
 export function statusLines(status: Status, rows = 0, columns = 80): string[] {
   const { links, members, peers } = status;
-  const top = [...problemsOf(status).map((text) => paint(`! ${text}`, 'red')), ...facts(factsOf(status))];
+  const problems = [...problemsOf(status), ...clockTroubleOf(status)];
+  const top = [...problems.map((text) => paint(`! ${text}`, 'red')), ...facts(factsOf(status))];
   const others = othersOf(members);
   const known = new Set(others.map(({ node }) => node));
   // Of those that are shown, so that an id that was replaced does not make its successor's name ambiguous.
@@ -124,8 +125,8 @@ export function problemsOf(status: Status): string[] {
   }
   for (const { name, clockSkewMs } of links) {
     if (clockSkewMs === null || Math.abs(clockSkewMs) < SKEW_MS) continue;
-    const [apart, way] = [Math.abs(clockSkewMs) / 1_000, clockSkewMs > 0 ? 'ahead of' : 'behind'];
-    found.push(`the clock of ${oneLine(name ?? 'a peer')} is ${apart.toFixed(1)} s ${way} this one`);
+    const way = clockSkewMs > 0 ? 'ahead of' : 'behind';
+    found.push(`the clock of ${oneLine(name ?? 'a peer')} is ${offsetText(Math.abs(clockSkewMs))} ${way} this one`);
   }
   for (const { addresses, refusal } of isRemoved ? [] : peers.targets) {
     if (typeof refusal !== 'string') continue;
@@ -134,6 +135,32 @@ export function problemsOf(status: Status): string[] {
   }
   if (peers.discovery !== null && peers.discovery.warning !== null) found.push(oneLine(peers.discovery.warning));
   return found;
+}
+
+/** What the node has noticed about wall clocks: one line, or none. */
+export function clockTroubleOf({ clockTrouble }: Status): string[] {
+  const offset = offsetText(clockTrouble?.offsetMs ?? 0);
+  switch (clockTrouble?.kind) {
+    case 'unset':
+      return ['its clock is not set: writes with a time to live are refused, and its other writes lose conflicts'];
+    case 'set back':
+      return [`its clock was set back by ${offset}: values written before that may win conflicts and expire late`];
+    case 'future writes':
+      return [`it received writes dated ${offset} ahead of its clock: they win conflicts until they are overwritten`];
+    default:
+      return [];
+  }
+}
+
+const UNITS = [
+  ['years', 365.25 * 86_400_000],
+  ['days', 86_400_000],
+  ['hours', 3_600_000],
+] as const;
+
+function offsetText(ms: number): string {
+  const [unit, unitMs] = UNITS.find(([, each]) => ms >= 2 * each) ?? ['s', 1_000];
+  return `${(ms / unitMs).toFixed(1)} ${unit}`;
 }
 
 function blockers({ blockedBy, members }: Status): string {

@@ -12,7 +12,7 @@ import { EXIT, Failure, failureOf } from '../failure.ts';
 import { bytesText, countText, equalText, lagText, phiText, secondsText } from '../format.ts';
 import { cutLine, isTerminal, oneLine, paint, printJson, table } from '../output.ts';
 import { sourceOf, type NodeOptions } from '../source.ts';
-import { othersOf, problemsOf } from './status.ts';
+import { clockTroubleOf, othersOf, problemsOf } from './status.ts';
 
 export interface TopOptions extends NodeOptions {
   /** ms between two looks. */
@@ -260,7 +260,11 @@ export class View {
     const title = cut(
       `hearsay top  ${oneLine(status.name)}  ${time}  every ${secondsText(this.#intervalMs / 1_000)}  q: quit`,
     );
-    const problems = [...(this.#lost === null ? [] : [`${this.#lost}; trying again`]), ...problemsOf(status)];
+    const problems = [
+      ...(this.#lost === null ? [] : [`${this.#lost}; trying again`]),
+      ...problemsOf(status),
+      ...clockTroubleOf(status),
+    ];
     const above = [
       paint(title, 'bold'),
       ...problems.slice(0, PROBLEMS_MAX).map((text) => paint(cut(`! ${text}`), 'red')),

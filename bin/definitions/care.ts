@@ -15,6 +15,7 @@ export function defineCare(program: Command): void {
     'Look for what is wrong with this machine, the node and its members, and say what to do.',
   )
     .option('--dir <directory>', 'where the data lives, when no node runs here', './.hearsay')
+    .option('--lan', 'test multicast even if no node with LAN discovery is running')
     .addHelpText('after', examples('hearsay doctor', 'hearsay doctor --dir /var/lib/hearsay', 'hearsay doctor --json'))
     .action(async (options: DoctorOptions) =>
       (await import('../commands/doctor.ts')).doctor(options, program.version() ?? ''),

@@ -22,7 +22,7 @@ export function defineNode(program: Command): void {
       'nodes to sync with, such as http://192.168.1.7:7717; again and again until they answer',
     )
     .option('--host <address>', 'where to listen (default: 127.0.0.1; with --lan or --serve: 0.0.0.0, everywhere)')
-    .option('--name <name>', 'what people call it; by default the name of the machine')
+    .option('--name <name>', 'what people call it, remembered; at first the name of the machine')
     .option('--key-file <file>', 'the cluster key; kept in DIR/cluster.key from then on, as one in HEARSAY_KEY is')
     .option('--ask-key', 'ask for the cluster key')
     .option('--token-file <file>', 'the token of a leaf, which may also be in HEARSAY_TOKEN')

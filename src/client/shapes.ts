@@ -139,6 +139,11 @@ export interface Status {
   readonly actors: number;
   readonly hasResidue: boolean;
   readonly wentBack: boolean;
+  /** What is wrong with a wall clock, or was within the last day. Older nodes leave it out. */
+  readonly clockTrouble?: {
+    readonly kind: 'unset' | 'set back' | 'future writes';
+    readonly offsetMs: number | null;
+  } | null;
   readonly members: readonly Member[];
   readonly isReturning: boolean;
   readonly isRemoved: boolean;

@@ -92,6 +92,8 @@ export interface IdentityOptions {
   readonly randomBytes: (count: number) => Uint8Array;
   /** For people; may change from run to run. At most 64 characters. */
   readonly name: string;
+  /** The user chose `name`: the store keeps it, for `savedName`. */
+  readonly isNameGiven?: boolean | undefined;
   readonly role: Role;
   /**
    * 32 hexadecimal digits. A store keeps its cluster; opening it for another throws `ClusterMismatch`. Absent: the
@@ -121,12 +123,14 @@ export class Identity {
   #isRejoining: boolean;
   /** A member said that this node was removed; it need not have the record of it. */
   #isToldRemoved: boolean;
+  /** The last name that the user chose. */
+  readonly #givenName: string | undefined;
 
   constructor(engine: Engine, options: IdentityOptions) {
     this.#engine = engine;
     this.#options = options;
     const saved = engine.store.get(IDENTITY_KEY);
-    const [node, cluster, interests, role, isRejoining, isRemoved, disowned] =
+    const [node, cluster, interests, role, isRejoining, isRemoved, disowned, name] =
       saved === undefined ? [] : readIdentity(saved);
     this.#node = node ?? hex(options.randomBytes(16));
     this.#isRejoining = isRejoining ?? false;
@@ -161,7 +165,8 @@ export class Identity {
       throw new HearsayError('InterestsChanged', text, { stored: this.#interests, wanted: granted });
     }
     this.#disowned = new Set(disowned === undefined ? [] : readActors(disowned));
-    if (saved === undefined) this.#save();
+    this.#givenName = options.isNameGiven === true ? options.name : name;
+    if (saved === undefined || this.#givenName !== name) this.#save();
     const { status, addresses } = this.self;
     this.#intent = { status, addresses };
   }
@@ -197,7 +202,8 @@ export class Identity {
     const { role } = this.#options;
     const interests = this.#interests === null ? null : [...this.#interests];
     const value: Value[] = [this.#node, this.#cluster, interests, role, this.#isRejoining, this.#isToldRemoved];
-    if (this.#disowned.size > 0) value.push(packActors(this.#disowned));
+    if (this.#disowned.size > 0 || this.#givenName !== undefined) value.push(packActors(this.#disowned));
+    if (this.#givenName !== undefined) value.push(this.#givenName);
     this.#engine.store.put(IDENTITY_KEY, encodeValue(value));
   }
 
@@ -494,7 +500,7 @@ export class Identity {
   }
 }
 
-type SavedValue = [string, string | null, string[] | null, Role, boolean?, boolean?, Uint8Array?];
+type SavedValue = [string, string | null, string[] | null, Role, boolean?, boolean?, Uint8Array?, string?];
 
 const readIdentity = (saved: Uint8Array): SavedValue => decodeValue(saved) as SavedValue;
 
@@ -521,7 +527,21 @@ export function savedIdentity(store: OrderedStore): SavedIdentity | null {
   const saved = store.get(IDENTITY_KEY);
   if (saved === undefined) return null;
   const [node, cluster, interests, role, , , disowned] = readIdentity(saved);
-  return { node, cluster, interests, role, ...(disowned !== undefined && { disowned: hex(disowned) }) };
+  return {
+    node,
+    cluster,
+    interests,
+    role,
+    ...(disowned !== undefined && disowned.length > 0 && { disowned: hex(disowned) }),
+  };
+}
+
+/** The last name that the user gave this store's node, if any. */
+export function savedName(store: OrderedStore): string | undefined {
+  const saved = store.get(IDENTITY_KEY);
+  if (saved === undefined) return undefined;
+  const [, , , , , , , name] = readIdentity(saved);
+  return name;
 }
 
 export const pathOfNode = (node: string): Path => NODES + node;

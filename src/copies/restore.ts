@@ -10,6 +10,7 @@
  * forgotten deletes since, so it takes what the others have before it gives anything.
  */
 import { messageOf } from '../edges/storage/refusals.ts';
+import { syncDirectory } from '../edges/storage/sync.ts';
 import { hex, unhex } from '../protocol/terms.ts';
 import { randomBytes } from 'node:crypto';
 import { createReadStream } from 'node:fs';
@@ -89,7 +90,7 @@ export async function restore(options: RestoreOptions): Promise<Restored> {
     await rm(join(workshop, 'lock.mdb'), { force: true });
     await rmdir(home).catch(() => {});
     await attempt(home, () => rename(workshop, home));
-    await syncDirectory(dirname(home));
+    await syncParent(home);
     return restored;
   } catch (error) {
     await rm(workshop, { recursive: true, force: true });
@@ -149,11 +150,15 @@ async function attempt(home: string, act: () => Promise<unknown>): Promise<void>
   }
 }
 
-async function syncDirectory(dir: string): Promise<void> {
-  // Not every platform can open a directory, and those that cannot need not.
-  const handle = await open(dir, 'r').catch(() => null);
-  await handle?.sync().catch(() => {});
-  await handle?.close();
+/** Makes the rename durable. If that fails, the store is removed again: it might not survive a power cut. */
+async function syncParent(home: string): Promise<void> {
+  try {
+    await syncDirectory(dirname(home));
+  } catch (cause) {
+    await rm(home, { recursive: true, force: true });
+    const text = `${home} could not be synced to the disk (${messageOf(cause)}). Check the disk, then restore again.`;
+    throw new HearsayError('StorageFailed', text, { dir: home }, cause);
+  }
 }
 
 function unreadable(file: string, cause: unknown): HearsayError {

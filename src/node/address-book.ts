@@ -36,6 +36,11 @@ export class AddressBook {
     return this.#lists.has(source);
   }
 
+  /** Whether any source names this address. */
+  names(url: string): boolean {
+    return SOURCES.some((source) => this.list(source).includes(url));
+  }
+
   list(source: AddressSource): readonly string[] {
     return this.#lists.get(source) ?? [];
   }

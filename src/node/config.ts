@@ -48,6 +48,7 @@ export function checkOptions(options: OpenOptions): Config {
     storage: storage ?? null,
     durability: durability ?? 'strict',
     name: checkName(name),
+    isNameGiven: options.name !== undefined,
     role,
     ...shared,
     ...network,

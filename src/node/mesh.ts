@@ -26,6 +26,7 @@ import { processTimers, type Timers } from '../edges/timers.ts';
 import type { Connection, DialOnce } from '../edges/transport/contract.ts';
 import { ended, isRefusal, kicked, opened } from '../edges/transport/redial.ts';
 import { syncUrl } from '../edges/transport/sync-url.ts';
+import type { Expected } from '../replica/meeting.ts';
 import type { KnownNode } from './member-list.ts';
 import { type Attempt, isDoubtful, statusOf, type Target, type TargetStatus } from './target.ts';
 import { Targets, TARGETS_MAX } from './targets.ts';
@@ -78,6 +79,8 @@ export interface Refusal {
 
 /** What the mesh is to be told of one connection. */
 export interface MeshLink {
+  /** Who had the address that was dialled; undefined if nobody is known to, and for a connection that was accepted. */
+  readonly expected?: Expected | undefined;
   /** The hello is here, and says so. Once; later calls are passed over. */
   identified(node: string): void;
   /** The connection has ended. Only for those who set its `onClose` again, later; otherwise the mesh sees it. Idempotent. */
@@ -370,12 +373,20 @@ export class Mesh {
   #newLink(attempt: Attempt | null): Link {
     const link: Link = {
       attempt,
+      expected: attempt === null ? undefined : this.#expectedAt(attempt.url),
       node: null,
       isOver: false,
       identified: (node) => this.#identified(link, node),
       ended: (code, reason) => this.#ended(link, code, reason),
     };
     return link;
+  }
+
+  #expectedAt(url: string): Expected | undefined {
+    const nodes = [...this.#targets.all()].flatMap(({ node, book }) =>
+      node !== null && book.names(url) ? [node] : [],
+    );
+    return nodes.length === 0 ? undefined : { nodes, isJoin: this.#joins.has(url) };
   }
 
   #watch(connection: Connection, link: Link): void {

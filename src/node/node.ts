@@ -36,6 +36,7 @@ import { Quorum } from './quorum.ts';
 import { RemovalWaiters, type Removing } from './removing.ts';
 import { UnsentWrites } from './unsent-writes.ts';
 import { type WaitOptions, Waiters } from './waiters.ts';
+import type { Expected } from '../replica/meeting.ts';
 import type { ReplicaCore, ReplicaMeasures, ReplicaStatus } from '../replica/contract.ts';
 import type { Removals } from '../replica/removals.ts';
 
@@ -69,6 +70,8 @@ export interface ConnectOptions {
   readonly isDialer: boolean;
   /** What a handshake has proven of the other end; the hello has to say the same. Absent: nothing. */
   readonly proven?: Proven | undefined;
+  /** Of an address that was dialled: who had it. Absent: anybody may answer. */
+  readonly expected?: Expected | undefined;
   /** Told who is at the other end, once its hello was accepted. */
   readonly identified?: ((node: string) => void) | undefined;
 }
@@ -369,6 +372,10 @@ export class Node {
     return this.#replica.cluster;
   }
 
+  get isRemoved(): boolean {
+    return this.#replica.isRemoved;
+  }
+
   members(): readonly MemberEntry[] {
     return this.#replica.members();
   }
@@ -429,7 +436,7 @@ export class Node {
   // ---------------------------------------------------------------- connections
 
   /** Takes over a connection that is open. */
-  connect(connection: Connection, { isDialer, proven, identified }: ConnectOptions): void {
+  connect(connection: Connection, { isDialer, proven, expected, identified }: ConnectOptions): void {
     if (this.#state !== 'open') return connection.close('Closing', 'this node is shutting down');
     const link = ++this.#linkCount;
     this.#links.set(link, connection);
@@ -449,7 +456,7 @@ export class Node {
       this.#partedMs = Date.now();
       if (this.#links.delete(link)) this.#run(() => this.#replica.disconnect(link, now()));
     };
-    this.#run(() => this.#replica.connect(link, now(), isDialer, proven));
+    this.#run(() => this.#replica.connect(link, now(), isDialer, proven, expected));
   }
 
   // ---------------------------------------------------------------- the loop

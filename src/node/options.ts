@@ -25,7 +25,7 @@ export interface OpenOptions {
    * faster, and a power cut may tear the file, which then has to be fetched from the peers again. Only with `dir`.
    */
   readonly durability?: Durability | undefined;
-  /** What people call this node, 1–64 characters; it identifies nothing. Default: the name of the machine. */
+  /** What people call this node, 1–64 characters; it identifies nothing. Default: the name last given to this store, or else that of the machine. */
   readonly name?: string | undefined;
   /**
    * Default `member`: a full copy, which counts for when a delete may be forgotten. `leaf`: syncs with members it joins,
@@ -129,6 +129,8 @@ export interface Config {
   readonly storage: 'memory' | Storage | null;
   readonly durability: Durability;
   readonly name: string;
+  /** `name` is not a default. */
+  readonly isNameGiven?: boolean;
   readonly role: Role;
   readonly interests: readonly string[] | undefined;
   readonly cluster: string | undefined;

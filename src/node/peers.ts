@@ -121,6 +121,7 @@ export class Peers implements Network {
     this.#node.connect(connection, {
       isDialer,
       proven: provenOf(connection),
+      expected: link?.expected,
       identified: (node) => meshLink?.identified(node),
     });
     meshLink ??= this.#mesh.accepted(connection);

@@ -31,6 +31,7 @@ const NO_BYTES = new Uint8Array(0);
 const LEAF = 1;
 const LONE = 2;
 const READS_GONE = 4;
+const HAS_KEYS = 8;
 
 const CODES = {
   hello: 1,
@@ -83,7 +84,10 @@ function itemsOf(m: Message): unknown[] {
         m.node,
         m.name,
         // Flags in one item: a tuple has 15 at most.
-        (m.role === 'leaf' ? LEAF : 0) + (m.isLone ? LONE : 0) + (m.readsGone ? READS_GONE : 0),
+        (m.role === 'leaf' ? LEAF : 0) +
+          (m.isLone ? LONE : 0) +
+          (m.readsGone ? READS_GONE : 0) +
+          (m.hasKeys ? HAS_KEYS : 0),
         m.actor,
         m.nonce,
         m.interests,
@@ -261,6 +265,7 @@ function readHello(items: Items): Hello {
     clockHash: items.bytes(8),
     floorsHash: items.bytes(8),
     ...((flags & READS_GONE) !== 0 && { readsGone: true }),
+    ...((flags & HAS_KEYS) !== 0 && { hasKeys: true }),
   };
 }
 

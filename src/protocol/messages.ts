@@ -62,6 +62,8 @@ export interface Hello {
   readonly isLone: boolean;
   /** The sender reads `Alive.gone`. */
   readonly readsGone?: true;
+  /** Only with `isLone`: the sender holds keys, which would be merged into the cluster that it joins. */
+  readonly hasKeys?: true;
 }
 
 /** Asks for the peer's clock or floors, because the hashes differ. */

@@ -114,7 +114,8 @@ export class Operations {
     // Before anything is written: half of a batch could not be taken back.
     for (const edit of edits) if (edit instanceof Refusal) throw edit.why;
     const path = pathOf(id);
-    const over = this.#endsMs.findIndex((endMs) => endMs > nowMs);
+    // An end from a time when the clock was ahead must not keep all later ones in the list.
+    const over = this.#endsMs.findIndex((endMs) => endMs > nowMs && endMs <= nowMs + 2 * OPERATION_TTL_MS);
     this.#endsMs.splice(0, over === -1 ? this.#endsMs.length : over);
     const [firstEndMs = nowMs] = this.#endsMs;
     if (this.#endsMs.length >= OPERATIONS_MAX) {

@@ -43,7 +43,9 @@ import type { JournalBounds } from '../inspect/journal.ts';
 import type { Subject } from '../inspect/subject.ts';
 import type { Level } from '../quorum/levels.ts';
 import type { Clock } from '../../crdts/clock.ts';
+import type { Expected } from './meeting.ts';
 import type { MemberParts } from './member-parts.ts';
+import type { ClockTrouble } from './wall-clock.ts';
 
 export interface ReplicaOptions extends IdentityOptions {
   /** `refuseDamaged`: throws where what is missing may be there, and cannot be read (src/edges/storage/contract.ts). */
@@ -93,6 +95,8 @@ export interface ReplicaStatus {
   readonly hasResidue: boolean;
   /** A peer has had events of this node that are not here: the disk was lost, or restored from a backup. */
   readonly wentBack: boolean;
+  /** What is wrong with a wall clock, or was within the last day; null: nothing is known. */
+  readonly clockTrouble: ClockTrouble | null;
   /** All nodes that were ever members, this one included, by id. */
   readonly members: readonly MemberReport[];
   /** It was away and has not caught up with a current member yet: it takes, and gives nothing. */
@@ -126,6 +130,8 @@ export interface ReplicaCore {
   readonly node: string;
   /** 32 hexadecimal digits; null before it belongs to one. */
   readonly cluster: string | null;
+  /** An operator removed this node from its cluster. */
+  readonly isRemoved: boolean;
   /** Writes to the store since the last `seal`. */
   readonly isDirty: boolean;
   /**
@@ -151,8 +157,9 @@ export interface ReplicaCore {
    * A connection is open in both directions; the core says hello by itself. `isDialer`: this side opened it. When two nodes
    * dial each other at once, one of the links is closed again on both sides, with code `Duplicate`. `proven`: who is behind
    * it, for certain; a hello that says otherwise ends the link (`NotAsProven`). Without it the hello is believed.
+   * `expected`: who had the address that was dialled; an unrelated store that answers there is refused (`ClusterMismatch`).
    */
-  connect(link: LinkId, now: Now, isDialer?: boolean, proven?: Proven): void;
+  connect(link: LinkId, now: Now, isDialer?: boolean, proven?: Proven, expected?: Expected): void;
   /** One message, whole, as it was sent. Never throws, whatever the bytes. */
   receive(link: LinkId, bytes: Uint8Array, now: Now): void;
   /** The connection is gone; unknown and already closed ones are fine. */

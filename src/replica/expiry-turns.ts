@@ -5,9 +5,8 @@
  * ahead would delete for all. Whoever meets no other waits a month, since those may be gone for good; the only member has but its own clock.
  */
 import type { Core, Now } from '../sync/core.ts';
+import { SKEW_MAX_MS } from './wall-clock.ts';
 
-/** Wall clocks that are this close agree. */
-const SKEW_MAX_MS = 10_000;
 /** By a clock that nobody has confirmed. */
 const LONE_GRACE_MS = 30 * 86_400_000;
 

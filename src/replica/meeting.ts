@@ -7,12 +7,17 @@
  *           ─▶ a process that there is a link with: one of the two links goes on ─▶ bye on the other
  *           ─▶ met: clocks are compared (comparing.ts)
  *
+ * A store that is alone joins the cluster of whoever says hello to it. So a node that dials the address of a known node waits
+ * for the other's hello before it sends its own: the address may have been given to an unrelated store.
+ *
  * Who ends a link says why. A bye tells nothing about data, so it does not wait for the disk.
  */
 import { type Effect, hex, type Role, unhex } from '../protocol/terms.ts';
 import { Reader, refuseUnless, toByteString, Writer } from '../../crdts/bytes.ts';
 import type { Actor } from '../../crdts/dot.ts';
+import { PATHS_END } from '../../crdts/engine.ts';
 import { HearsayError } from '../../crdts/error.ts';
+import { endOfPrefix, SYSTEM } from '../../crdts/path.ts';
 import { type Hello, VERSION_MAX, VERSION_MIN } from '../protocol/messages.ts';
 import type { Core, Now } from '../sync/core.ts';
 import type { Link, PeerInfo } from '../sync/link.ts';
@@ -29,10 +34,23 @@ const CLONE_HEARTBEATS = 3;
 
 const FOUNDED = ['ClusterFounded', 'this node has come to belong to a cluster: meet it anew'] as const;
 
+const UNRELATED = [
+  'ClusterMismatch',
+  'an unrelated store answers at the address of a member. To add it to the cluster, start it with --join',
+] as const;
+
 /** What ends links every day. */
 const QUIET: ReadonlySet<string> = new Set(['Closing', 'Duplicate', 'PrefixesChanged']);
 
 type Refusal = readonly [code: string, reason: string];
+
+/** What is known of an address that was dialled. */
+export interface Expected {
+  /** The nodes that had this address. */
+  readonly nodes: readonly string[];
+  /** The user also named it as an address to join. Then an empty store may take their place, such as one that was wiped. */
+  readonly isJoin: boolean;
+}
 
 export interface MeetingParts {
   readonly core: Core;
@@ -57,18 +75,26 @@ export class Meeting {
   readonly #core: Core;
   /** Links that this side has opened. */
   readonly #dialled = new WeakSet<Link>();
+  /** Links on which this side says hello only after it has checked the peer's. */
+  readonly #expected = new WeakMap<Link, Expected>();
 
   constructor(parts: MeetingParts) {
     this.#parts = parts;
     this.#core = parts.core;
   }
 
-  /** Says hello. `isDialer`: this side has opened the connection. */
-  greet(link: Link, isDialer: boolean, { wallMs }: Now): void {
+  /** A connection is open. `isDialer`: this side has opened it. */
+  opened(link: Link, isDialer: boolean, now: Now, expected?: Expected): void {
+    if (isDialer) this.#dialled.add(link);
+    // A peer that has proven the cluster key is not unrelated.
+    if (expected === undefined || link.proven !== null) this.#greet(link, now);
+    else this.#expected.set(link, expected);
+  }
+
+  #greet(link: Link, { wallMs }: Now): void {
     const { engine, identity, role } = this.#core;
     const { cluster, comparing, name, nonce, reach } = this.#parts;
-    if (isDialer) this.#dialled.add(link);
-    link.introduction = identity.introduce(!isDialer && cluster.isAlone);
+    link.introduction = identity.introduce(!this.#dialled.has(link) && cluster.isAlone);
     const hello: Hello = {
       type: 'hello',
       versionMin: VERSION_MIN,
@@ -85,13 +111,25 @@ export class Meeting {
       ...comparing.hashes(),
       isLone: link.introduction.isLone,
       readsGone: true,
+      ...(link.introduction.isLone && this.#hasKeys() && { hasKeys: true }),
     };
     link.say(hello, this.#core.batch());
+  }
+
+  #hasKeys(): boolean {
+    const [first] = this.#core.engine.storedRows(endOfPrefix(SYSTEM), PATHS_END);
+    return first !== undefined;
   }
 
   /** The peer has said hello. Throws `HelloRepeated`, `Malformed`. */
   greeted(link: Link, hello: Hello, now: Now): void {
     if (link.state !== 'hello') throw new HearsayError('HelloRepeated', 'a peer said hello twice');
+    const expected = this.#expected.get(link);
+    if (expected !== undefined) {
+      this.#expected.delete(link);
+      if (this.#isUnrelated(hello, expected)) return this.hangUp(link, ...UNRELATED);
+      this.#greet(link, now);
+    }
     const refusal = this.#refusalOf(hello, link);
     if (refusal === 'wait') return;
     if (refusal !== null) return this.hangUp(link, ...refusal);
@@ -122,6 +160,11 @@ export class Meeting {
   }
 
   // ---------------------------------------------------------------- refusals
+
+  #isUnrelated({ cluster, node, hasKeys }: Hello, { nodes, isJoin }: Expected): boolean {
+    if (hex(cluster) === this.#core.identity.cluster || nodes.includes(hex(node))) return false;
+    return !isJoin || hasKeys === true;
+  }
 
   #refusalOf(hello: Hello, link: Link): Refusal | 'wait' | null {
     const { engine, identity, role } = this.#core;

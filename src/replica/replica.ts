@@ -20,6 +20,7 @@ import { type Edit, Engine, isDamage } from '../../crdts/engine.ts';
 import { HearsayError } from '../../crdts/error.ts';
 import { type Path, SYSTEM } from '../../crdts/path.ts';
 import type { Entry, Row, SentRecord } from '../../crdts/record.ts';
+import { wallMsOf } from '../../crdts/timestamp.ts';
 import { decodeFrame, type Frame } from '../protocol/codec.ts';
 import type { Hello, Message } from '../protocol/messages.ts';
 import { unreachable } from '../protocol/unreachable.ts';
@@ -56,7 +57,7 @@ import { Expiry } from './expiry.ts';
 import { Holding } from './holding.ts';
 import { ClusterState } from './joining.ts';
 import { checkIsMember, Leaves } from './leaves.ts';
-import { Meeting } from './meeting.ts';
+import { type Expected, Meeting } from './meeting.ts';
 import type { MemberParts } from './member-parts.ts';
 import { OwnEvents } from './own-events.ts';
 import { OwnSeat } from './own-seat.ts';
@@ -68,6 +69,7 @@ import type { Seats } from './seats.ts';
 import { holdersOf, seenHere } from './seen.ts';
 import { Status } from './status.ts';
 import { Verdicts } from './verdicts.ts';
+import type { WallClock } from './wall-clock.ts';
 import { Writing } from './writing.ts';
 
 const PACE: Pace = {
@@ -83,6 +85,8 @@ export class Replica implements ReplicaCore {
   readonly engine: Engine;
   readonly identity: Identity;
   readonly removals: Removals;
+  /** null: this is a web page. */
+  readonly wallClock: WallClock | null;
   readonly #core: Core;
   readonly #batches = new Batches();
   readonly #cluster: ClusterState;
@@ -163,6 +167,7 @@ export class Replica implements ReplicaCore {
     };
     const effect = (effect: Effect): unknown => this.#effects.push(effect);
     const hangUp = (link: Link, code: string, reason: string): void => this.#meeting.hangUp(link, code, reason);
+    this.wallClock = options.memberParts && new options.memberParts.WallClock(this.#core);
     this.#presence = new Presence(this.#core, (each) => this.#effects.push(each));
     this.#writing = new Writing({
       core: this.#core,
@@ -265,6 +270,7 @@ export class Replica implements ReplicaCore {
       removalNotes: this.removals.notes,
       requests: this.#requests,
       verdicts: this.#verdicts,
+      wallClock: this.wallClock,
     });
     this.#expiry = new Expiry(this.#core, {
       turns: this.#ownSeat !== null || memberParts === null ? null : new memberParts.ExpiryTurns(this.#core),
@@ -287,6 +293,10 @@ export class Replica implements ReplicaCore {
     return this.identity.cluster;
   }
 
+  get isRemoved(): boolean {
+    return this.identity.isRemoved;
+  }
+
   get isDirty(): boolean {
     return this.#batches.isDirty;
   }
@@ -294,6 +304,7 @@ export class Replica implements ReplicaCore {
   /** Whoever calls from outside brings the time. Until the next call it is that late for all parts. */
   #enter(now: Now): void {
     this.#now = now;
+    this.wallClock?.note(now);
   }
 
   // ---------------------------------------------------------------- writing
@@ -454,7 +465,7 @@ export class Replica implements ReplicaCore {
 
   // ---------------------------------------------------------------- links
 
-  connect(id: LinkId, now: Now, isDialer = false, proven: Proven | null = null): void {
+  connect(id: LinkId, now: Now, isDialer = false, proven: Proven | null = null, expected?: Expected): void {
     this.#enter(now);
     const mayTell = (path: Path): boolean => this.#reach.mayTell(path);
     const link = new Link(id, this.engine.clock, this.#effects, now.monoMs, proven, mayTell, this.#backlog);
@@ -471,7 +482,7 @@ export class Replica implements ReplicaCore {
     link.beatMs += 1_000 * this.#core.detector.heartbeatS;
     this.#peers.set(id, { link, sender, receiver, traces: new Traces() });
     this.#links.set(id, link);
-    this.#meeting.greet(link, isDialer, now);
+    this.#meeting.opened(link, isDialer, now, expected);
     link.pump(this.#batches.durable);
   }
 
@@ -706,7 +717,9 @@ export class Replica implements ReplicaCore {
       for (const { path } of this.#secondHop?.passedOn(records, link, to) ?? []) sender.written(path);
     for (const context of this.#peers.get(link.id)?.traces.arrived(records) ?? [])
       this.#effects.push({ type: 'traced', node: link.info?.node ?? '', context });
-    if (latest > 0 && !this.#writing.observe(latest)) this.#counts.count('timestamps too far ahead');
+    if (latest === 0 || this.#writing.observe(latest)) return;
+    this.#counts.count('timestamps too far ahead');
+    this.wallClock?.noteFutureWrite(wallMsOf(latest), this.#now);
   }
 
   /** A leaf is attached here and to nobody else, so what it writes goes on as if it were written here. And so do members whom others cannot reach. */
@@ -760,6 +773,7 @@ export class Replica implements ReplicaCore {
     if (late !== null) this.#meeting.hangUp(late, 'TooSlow', 'others wait for the end of a message in parts');
     this.#cluster.sweep();
     tellLinked(this.#core, this.#verdicts.suspects);
+    this.wallClock?.sweep(now);
     this.#expiry.sweep(now);
     this.#rescue.sweep();
     this.engine.melt();

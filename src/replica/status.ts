@@ -21,6 +21,7 @@ import type { Counts } from './counts.ts';
 import type { OwnEvents } from './own-events.ts';
 import type { RemovalNotes } from './removal-notes.ts';
 import type { Verdicts } from './verdicts.ts';
+import type { WallClock } from './wall-clock.ts';
 
 export interface StatusParts {
   readonly core: Core;
@@ -36,6 +37,7 @@ export interface StatusParts {
   readonly removalNotes: RemovalNotes;
   readonly requests: Requests;
   readonly verdicts: Verdicts;
+  readonly wallClock: WallClock | null;
 }
 
 export class Status {
@@ -62,6 +64,7 @@ export class Status {
       actors: engine.clock.actorCount,
       hasResidue: engine.hasResidue,
       wentBack: ownEvents.wentBack,
+      clockTrouble: this.#parts.wallClock?.trouble(now) ?? null,
       isReturning: this.#core.isSilent(),
       isRemoved: identity.isRemoved,
       blockedBy: ghosts.blockedBy,

@@ -1,6 +1,7 @@
 /** Opening a store in a process of Node: on a disk, with a network. */
 import { randomBytes } from 'node:crypto';
 import { HearsayError } from '../../crdts/error.ts';
+import { savedName } from '../cluster/identity.ts';
 import { backupOf } from '../copies/backup.ts';
 import { decodeSince } from '../copies/format.ts';
 import { sha256 } from '../edges/hash.ts';
@@ -37,7 +38,7 @@ export async function open(options: OpenOptions): Promise<Store> {
   const storage = await openStorage(config);
   let peers: Peers | undefined;
   return Store.begin({
-    config,
+    config: await withSavedName(config, storage),
     storage,
     hash: sha256,
     randomBytes,
@@ -63,6 +64,17 @@ export async function open(options: OpenOptions): Promise<Store> {
     exporter: (look) => prometheusExporter(() => observe(look, dir)),
     warn: ({ message, code }) => process.emitWarning(message, { type: 'HearsayWarning', code }),
   });
+}
+
+/** Closes the storage if it cannot be read. */
+async function withSavedName(config: Config, storage: Storage): Promise<Config> {
+  if (config.isNameGiven === true) return config;
+  try {
+    return { ...config, name: savedName(storage) ?? config.name };
+  } catch (error) {
+    await storage.close();
+    throw error;
+  }
 }
 
 async function openStorage({ dir, storage, durability }: Config): Promise<Storage> {

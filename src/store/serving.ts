@@ -44,6 +44,7 @@ export async function serve(
     authority: key === null ? undefined : { key, isRevoked: (id) => node.isRevoked(id) },
     leave,
     invitations,
+    isRemoved: () => node.isRemoved,
   });
   const server = createHttpServer(api, tls === null ? undefined : readCertificate(tls.cert, tls.key));
   const sync = attachSyncServer(server, {

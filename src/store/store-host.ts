@@ -6,6 +6,7 @@ import type { Actor } from '../../crdts/dot.ts';
 import type { Edit, Engine } from '../../crdts/engine.ts';
 import { HearsayError } from '../../crdts/error.ts';
 import { type Host, isPresent, removalOf } from '../../crdts/handles.ts';
+import type { BiasOption, TtlOption } from '../../crdts/host.ts';
 import type { Lists } from '../../crdts/list-counts.ts';
 import { endOfPrefix, type Path } from '../../crdts/path.ts';
 import type { Entry } from '../../crdts/record.ts';
@@ -16,7 +17,7 @@ import { BATCH_OPERATIONS_MAX } from '../node/limits.ts';
 import { Drafting } from './drafting.ts';
 import type { Meter } from '../edges/observe/meter.ts';
 import { BatchSpan } from '../edges/observe/batch-span.ts';
-import type { Node } from '../node/node.ts';
+import { type Node, now } from '../node/node.ts';
 import type { WaitOptions } from '../node/waiters.ts';
 import type { Level } from '../quorum/levels.ts';
 import type { Scope } from '../node/scope.ts';
@@ -55,16 +56,18 @@ export class StoreHost implements Host<Write> {
   readonly #removed: RemovalNotes;
   readonly #demand: Demand;
   readonly #drafting: Drafting;
+  readonly #wallClock: Replica['wallClock'];
   /** What the batch returns that is being put together. */
   #batch: Write | null = null;
 
   /** `demand`: of writes that come with none of their own. */
   constructor(
     node: Node,
-    { engine, identity, removals }: Pick<Replica, 'engine' | 'identity' | 'removals'>,
+    { engine, identity, removals, wallClock }: Pick<Replica, 'engine' | 'identity' | 'removals' | 'wallClock'>,
     demand: Demand,
   ) {
     this.#removed = removals.notes;
+    this.#wallClock = wallClock;
     this.#demand = demand.w === undefined ? NO_DEMAND : demand;
     this.#node = node;
     this.#meter = node.meter;
@@ -108,7 +111,13 @@ export class StoreHost implements Host<Write> {
     return Date.now();
   }
 
-  readonly check = checkHandleOptions;
+  /** Throws `InvalidOption`, `ClockWrong`. */
+  check(options: TtlOption & BiasOption, name: 'ttlMs' | 'wins'): void {
+    checkHandleOptions(options, name);
+    const { ttlMs = 0 } = options;
+    if (ttlMs > 0) this.#wallClock?.checkTtl(ttlMs, now());
+  }
+
   readonly positions = positions;
 
   write(edits: readonly Edit[], demand: Demand = this.#demand): Write {

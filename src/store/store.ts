@@ -188,6 +188,7 @@ export class Store extends Handles<Write> {
       randomBytes,
       now: now(),
       name,
+      isNameGiven: config.isNameGiven,
       role,
       interests,
       cluster,

@@ -8,7 +8,7 @@ import type { Lists } from '../../crdts/list-counts.ts';
 import type { Path } from '../../crdts/path.ts';
 import type { Entry } from '../../crdts/record.ts';
 import type { Write } from '../node/write.ts';
-import { check, checkHandleOptions, checkNames, isCount } from '../node/checks.ts';
+import { check, checkNames, isCount } from '../node/checks.ts';
 import type { WaitOptions } from '../node/waiters.ts';
 import type { Level } from '../quorum/levels.ts';
 import { checkScope, type Scope } from '../node/scope.ts';
@@ -97,7 +97,10 @@ class DemandingHost implements Host<Write> {
     return this.#store.nowMs();
   }
 
-  readonly check = checkHandleOptions;
+  check(...args: Parameters<WritingHost['check']>): void {
+    this.#store.check(...args);
+  }
+
   readonly positions = positions;
 
   write(edits: readonly Edit[]): Write {

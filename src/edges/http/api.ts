@@ -45,6 +45,8 @@ export interface ApiOptions extends Partial<Pick<Context, 'leave' | 'metrics' | 
   readonly files?: Files | undefined;
   /** Counts what is answered. */
   readonly meter?: HttpMeter | undefined;
+  /** Whether the node was removed from its cluster: then answers to writes carry a warning. */
+  readonly isRemoved?: (() => boolean) | undefined;
   /** Traces what is asked. */
   readonly spans?: Spans | null | undefined;
 }
@@ -99,6 +101,7 @@ export function createApi(store: ApiStore, options: ApiOptions = {}): Api {
     store,
     admission: { authority, origins: cors },
     spans,
+    isRemoved: options.isRemoved,
     leave: options.leave,
     metrics: options.metrics,
     invitations: options.invitations,

@@ -8,7 +8,7 @@ import { originOf } from './browsers.ts';
 /** What a page may send beside what every page may. */
 const HEADERS_IN = 'authorization, content-type, hearsay-session, idempotency-key, last-event-id, x-request-id';
 /** What a page may read of an answer beside what every page may. */
-const HEADERS_OUT = 'allow, hearsay-session, retry-after, www-authenticate, x-request-id';
+const HEADERS_OUT = 'allow, hearsay-session, hearsay-warning, retry-after, www-authenticate, x-request-id';
 
 /** A browser remembers the answer to its question so long, s. */
 const MAX_AGE_S = 600;

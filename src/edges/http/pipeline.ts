@@ -25,6 +25,9 @@ const FINISH_MS = 1_000;
 /** Between two looks at whether the tokens of streams are still good. A look costs some microseconds for each stream. */
 const TOKENS_LOOK_MS = 1_000;
 
+const REMOVED_WARNING =
+  'this node was removed from its cluster: writes stay on it and reach no other node until it is started with --rejoin';
+
 /** A request on its way: what it came with, then what was found out about it. */
 export interface Visit {
   readonly method: string;
@@ -57,6 +60,7 @@ export interface PipelineParts extends Pick<Context, 'leave' | 'metrics' | 'invi
   readonly store: ApiStore;
   readonly admission: Admission;
   readonly spans: Spans | null;
+  readonly isRemoved?: (() => boolean) | undefined;
 }
 
 export class Pipeline {
@@ -91,7 +95,9 @@ export class Pipeline {
     const body =
       route.body === undefined ? {} : await visit.body(route.needs === 'nobody' ? STRANGERS_BODY_BYTES_MAX : undefined);
     if (route.body !== undefined) checkBody(body, route.body);
-    const { store } = this.#parts;
+    const { store, isRemoved } = this.#parts;
+    const mayWrite = route.method !== 'GET' && (route.needs === 'write' || route.needs === 'admin');
+    if (mayWrite && isRemoved?.() === true) told['hearsay-warning'] = REMOVED_WARNING;
     const context = this.#context;
     const from = visit.request?.socket.remoteAddress ?? '';
     const call = { store, part, query, headers, body, signal, caller, from, requestId, traceparent, told, context };

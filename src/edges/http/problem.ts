@@ -46,6 +46,7 @@ const STATUS_OF_CODE: Readonly<Record<string, number>> = {
   AnswerTooLarge: 422,
   DependencyMissing: 501,
   HeadersTooLarge: 431,
+  ClockWrong: 503,
   Closing: 503,
   QuorumNotReached: 504,
   QuorumImpossible: 409,

@@ -47,6 +47,7 @@ import { LogFilesOfDirectory } from './log-files.ts';
 import { type LogPace, LoggedStorage } from './logged-storage.ts';
 import { LookedInto } from './looked-into.ts';
 import { LookingAhead } from './looking-ahead.ts';
+import { syncDirectory, syncStoreDirectory } from './sync.ts';
 import { makeOwned } from './owner.ts';
 import { type LeftLog, noteOf, recover, takeOver } from './recovery.ts';
 import { enter, isOpenHere } from './environments.ts';
@@ -161,10 +162,13 @@ async function openLogged(
   lock: DirectoryLock,
 ): Promise<Storage> {
   const { dir, durability = 'strict' } = options;
+  const isNew = !existsSync(join(dir, DATA_FILE));
   const tree = (await openTree(lmdb, options, platform, lock)) as LmdbTree;
   const files = new LogFilesOfDirectory(dir);
   let left: LeftLog | undefined;
   try {
+    // The first commits go to the data file, before there is a log whose opening syncs the directory.
+    if (isNew) await syncStoreDirectory(dir);
     left = await takeOver(dir, tree, files);
     if (tree.isDamaged) throw pageDamaged(dir);
   } catch (error) {
@@ -271,6 +275,8 @@ async function makeDirectory(dir: string, mode = 0o777): Promise<void> {
     // Somebody else may have made it at the same moment.
     if (!isDirectory(dir)) throw error;
   }
+  // Otherwise a power cut can take the new directory away, with every acknowledged write in it.
+  await syncDirectory(parent);
 }
 
 /** Without `lock`: to read, and then it may be one that the disk has damaged. LMDB is closed again when anything is wrong. */

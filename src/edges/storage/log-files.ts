@@ -7,7 +7,7 @@ import { type FileHandle, open, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { giveToOwner } from './owner.ts';
 import { unreadable } from './storage-errors.ts';
-import { syncDirectory } from './sync.ts';
+import { syncStoreDirectory } from './sync.ts';
 
 /** Which of the two. */
 export type Turn = 0 | 1;
@@ -63,7 +63,7 @@ export class LogFilesOfDirectory implements LogFiles {
       this.#files.push({ handle, bytes: (await handle.stat()).size });
     }
     await giveToOwner(this.#dir, NAMES);
-    await syncDirectory(this.#dir);
+    await syncStoreDirectory(this.#dir);
   }
 
   get #paths(): string[] {

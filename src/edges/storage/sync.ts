@@ -1,8 +1,49 @@
-/** That a disk has what was written, by name: not every platform syncs a directory. */
+/** Flushes a file or a directory to the disk, by path. A failure is reported, unless the platform cannot sync directories. */
+import { closeSync, fsyncSync, openSync } from 'node:fs';
 import { open } from 'node:fs/promises';
+import { isFull, storageFailed, storageFull } from './storage-errors.ts';
 
-export async function syncFile(path: string): Promise<void> {
-  const handle = await open(path, 'r+');
+/**
+ * The directory cannot be synced here, and the disk is not at fault: Windows and some network and FUSE file systems do not
+ * support it, and a directory that may be written but not read cannot be opened.
+ */
+const UNSUPPORTED: ReadonlySet<unknown> = new Set([
+  'EACCES',
+  'EBADF',
+  'EINVAL',
+  'EISDIR',
+  'ENOSYS',
+  'ENOTSUP',
+  'EPERM',
+]);
+
+export const syncFile = (path: string): Promise<void> => sync(path, 'r+');
+
+/** Makes files that were created, renamed or removed in the directory survive a power cut. */
+export const syncDirectory = (path: string): Promise<void> => sync(path, 'r').catch(throwIfSupported);
+
+/** As `syncDirectory`, of a data directory. Throws `StorageFull`, `StorageFailed`. */
+export const syncStoreDirectory = (dir: string): Promise<void> =>
+  syncDirectory(dir).catch((cause: unknown) => {
+    throw isFull(cause) ? storageFull(dir, cause) : storageFailed(dir, cause);
+  });
+
+/** As `syncDirectory`, for synchronous callers. */
+export function syncDirectoryNow(path: string): void {
+  try {
+    const descriptor = openSync(path, 'r');
+    try {
+      fsyncSync(descriptor);
+    } finally {
+      closeSync(descriptor);
+    }
+  } catch (error) {
+    throwIfSupported(error);
+  }
+}
+
+async function sync(path: string, flags: string): Promise<void> {
+  const handle = await open(path, flags);
   try {
     await handle.sync();
   } finally {
@@ -10,9 +51,6 @@ export async function syncFile(path: string): Promise<void> {
   }
 }
 
-/** That the new name is on the disk. Not every platform can open a directory, and those that cannot need not. */
-export async function syncDirectory(path: string): Promise<void> {
-  const handle = await open(path, 'r').catch(() => null);
-  await handle?.sync().catch(() => {});
-  await handle?.close();
+function throwIfSupported(error: unknown): void {
+  if (!UNSUPPORTED.has((error as NodeJS.ErrnoException).code)) throw error;
 }

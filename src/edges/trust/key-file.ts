@@ -15,8 +15,10 @@ import {
   readSync,
   renameSync,
   unlinkSync,
-  writeSync,
+  writeFileSync,
 } from 'node:fs';
+import { dirname } from 'node:path';
+import { syncDirectoryNow } from '../storage/sync.ts';
 import { HearsayError } from '../../../crdts/error.ts';
 import { asciiOf } from '../ascii.ts';
 import { type ClusterKey, parseKey } from './key.ts';
@@ -80,6 +82,7 @@ export function saveKey(file: string, key: ClusterKey, { replace = false }: { re
     writeDurably(draft, `${key.text()}\n`);
     if (replace) renameSync(draft, file);
     else publish(draft, file);
+    syncDirectoryNow(dirname(file));
   } catch (error) {
     remove(draft);
     if ((error as NodeJS.ErrnoException).code === 'EEXIST') {
@@ -95,7 +98,7 @@ export function saveKey(file: string, key: ClusterKey, { replace = false }: { re
 function writeDurably(file: string, text: string): void {
   const descriptor = openSync(file, 'wx', 0o600);
   try {
-    writeSync(descriptor, text);
+    writeFileSync(descriptor, text);
     fsyncSync(descriptor);
   } finally {
     closeSync(descriptor);

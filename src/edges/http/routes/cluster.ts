@@ -91,6 +91,7 @@ const STATUS: Schema = object(
     actors: COUNT,
     hasResidue: BOOLEAN,
     wentBack: BOOLEAN,
+    clockTrouble: orNull(object({ kind: oneOf('unset', 'set back', 'future writes'), offsetMs: orNull(NUMBER) })),
     members: list(MEMBER),
     isReturning: BOOLEAN,
     isRemoved: BOOLEAN,

@@ -114,7 +114,7 @@ const WRITE_CODES = [
   'RecordDamaged',
   'StorageFull',
 ];
-const VALUE_CODES = ['InvalidTtl', 'ValueTooDeep', 'ValueTooLarge'];
+const VALUE_CODES = ['ClockWrong', 'InvalidTtl', 'ValueTooDeep', 'ValueTooLarge'];
 
 export const KEY_ROUTES: readonly Route[] = [
   {
