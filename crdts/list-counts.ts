@@ -43,6 +43,17 @@ export interface Found {
 export const indexIn = (found: readonly Found[], place: string): number =>
   firstIndex(found.length, (i) => (found[i] as Found).place >= place);
 
+/** There is no item before `to`. This holds in one epoch of the list, and between two wall times. */
+interface Skip {
+  readonly to: string;
+  readonly epoch: number;
+  readonly sinceMs: number;
+  readonly untilMs: number;
+}
+
+/** Runs of fewer stretches are cheaper to step through than to look up. */
+const SKIP_MIN = 16;
+
 /** Up to where the next one begins. */
 export class Stretch {
   from: string;
@@ -57,6 +68,8 @@ export class Stretch {
   found: Found[] | null = null;
   /** Places to be looked at again. */
   changed: string[] = [];
+  /** Where the run of stretches without items that begins here ends; see `skipEmpty`. */
+  skip: Skip | undefined;
 
   constructor(from: string) {
     this.from = from;
@@ -97,6 +110,8 @@ export class ListCounts {
   readonly changedItems = new Set<string>();
   /** Grows with each change. */
   version = 0;
+  /** Grows whenever a stretch without items may have gained one. */
+  epoch = 0;
 
   /** The stretch there. */
   at(i: number): Stretch {
@@ -113,6 +128,24 @@ export class ListCounts {
     return firstIndex(this.stretches.length, (i) => isBehind(this.at(i))) - 1;
   }
 
+  /**
+   * The first stretch from `start` on that may have items, or the last one. A large delete leaves thousands without any, so the end of such a run
+   * is remembered.
+   */
+  skipEmpty(start: number, nowMs: number): number {
+    const { skip } = this.at(start);
+    if (skip?.epoch === this.epoch && skip.sinceMs <= nowMs && nowMs < skip.untilMs) return this.indexOf(skip.to);
+    let [i, sinceMs, untilMs] = [start, Number.NEGATIVE_INFINITY, Number.POSITIVE_INFINITY];
+    for (; i < this.stretches.length - 1; i++) {
+      const stretch = this.at(i);
+      if (stretch.count !== 0 || !stretch.isKnownAt(nowMs)) break;
+      sinceMs = Math.max(sinceMs, stretch.sinceMs);
+      untilMs = Math.min(untilMs, stretch.untilMs);
+    }
+    if (i - start >= SKIP_MIN) this.at(start).skip = { to: this.at(i).from, epoch: this.epoch, sinceMs, untilMs };
+    return i;
+  }
+
   /** Keeps the items of a stretch while it is among those looked at last. */
   keep(stretch: Stretch, found: Found[]): void {
     stretch.found = found;
@@ -126,6 +159,7 @@ export class ListCounts {
     const { stretches } = this;
     let i = this.indexOf(place);
     const stretch = this.at(i);
+    if (stretch.count === 0) this.epoch++;
     if (stretch.found === null || stretch.changed.push(place) > PLACES_MAX) stretch.forget(true);
     // A list that is filled at one end and emptied at the other would keep them all.
     while (stretches[i + 1]?.isEmpty === true) stretches.splice(i + 1, 1);
@@ -140,6 +174,7 @@ export class ListCounts {
     if (found === null) return this.recount(id);
     const at = indexIn(found, id);
     if (found[at]?.place === id) return;
+    if (stretch.count === 0) this.epoch++;
     found.splice(at, 0, { id, place: id });
     stretch.count = found.length;
     stretch.recordCount++;

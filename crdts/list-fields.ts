@@ -10,9 +10,12 @@ export const AT = '~at';
 
 /** The value of a map whose fields have these: that of a list as an array, in its order. */
 export function valueOfFields(fields: ReadonlyMap<string, Value>): Value {
-  const isList = fields.size > 0 && [...fields.keys()].every((name) => name === TO || name === AT || isItem(name));
+  const isList = fields.size > 0 && [...fields.keys()].every(isListField);
   return isList ? itemsOfFields(fields) : Object.fromEntries(fields);
 }
+
+/** Whether a field of a map is part of a list. */
+export const isListField = (name: string): boolean => name === TO || name === AT || isItem(name);
 
 /** Of an item with several types, the others have theirs behind the name. */
 const isItem = (name: string): boolean => name.startsWith(ITEM) && isPosition(name.slice(1).split(' ')[0] as string);
@@ -28,7 +31,9 @@ export function itemsOfFields(fields: ReadonlyMap<string, Value>): Value[] {
     const id = name.slice(1);
     if (!name.startsWith(ITEM) || !isPosition(id)) continue;
     const place = to?.[id] as string;
-    items.push([at?.[place] === id ? place : id, value]);
+    // As `ListItem.value` does, prefer the register of an item with several types.
+    const register = fields.get(`${name} (register)`);
+    items.push([at?.[place] === id ? place : id, register ?? value]);
   }
   return items.sort(([a], [b]) => (a < b ? -1 : 1)).map(([, value]) => value);
 }

@@ -10,7 +10,7 @@ import { ITEM } from './list-fields.ts';
 import { endOfName, endOfPrefix, fieldPrefix, PATH_BYTES_MAX, type Path, typed } from './path.ts';
 import { isPosition } from './positions.ts';
 import type { Entry } from './record.ts';
-import { registerValue } from './types/register.ts';
+import { registerConflicts, registerValue } from './types/register.ts';
 import type { Value } from './value.ts';
 
 /** Records in a stretch: to read one takes some 50 µs. */
@@ -78,6 +78,7 @@ export class ListOrder {
     const isReverse = index < 0;
     let left = isReverse ? -index - 1 : index;
     for (let i = isReverse ? counts.stretches.length - 1 : 0; i in counts.stretches; i += isReverse ? -1 : 1) {
+      if (!isReverse && counts.at(i).count === 0) i = counts.skipEmpty(i, nowMs);
       if (!counts.at(i).isKnownAt(nowMs)) i = this.#count(counts, i, nowMs, isReverse);
       const count = counts.at(i).count ?? 0;
       if (left < count) return this.#itemsOf(counts, i).at(isReverse ? -left - 1 : left);
@@ -93,7 +94,11 @@ export class ListOrder {
     while (edge !== last) {
       const counts = this.#counts();
       const { version } = counts;
-      const i = this.#count(counts, counts.indexOf(edge, isReverse), this.#host.nowMs(), isReverse, edge);
+      const nowMs = this.#host.nowMs();
+      const start = counts.indexOf(edge, isReverse);
+      let i = isReverse ? start : counts.skipEmpty(start, nowMs);
+      if (i !== start) edge = counts.at(i).from;
+      i = this.#count(counts, i, nowMs, isReverse, edge);
       const { from, untilMs } = counts.at(i);
       const found = this.#itemsOf(counts, i);
       let next = indexIn(found, edge) - (isReverse ? 1 : 0);
@@ -113,6 +118,11 @@ export class ListOrder {
   placeOf(id: string): string {
     const place = this.#value(this.to, id);
     return isPlace(place) && this.#value(this.at, place) === id ? place : id;
+  }
+
+  /** The concurrent values of a field of `to`, the winner first. */
+  movesOf(name: string): Value[] {
+    return hasPath(this.to, name) ? readRecord(this.#host, registerIn(this.to, name), registerConflicts) : [];
   }
 
   /** The item whose place that is. `hasMoves`: false where each is where it was made. */
@@ -174,6 +184,7 @@ export class ListOrder {
     const stretch = counts.at(i);
     const recordsMax = RECORDS_MAX + counts.stretches.length / STRETCHES_A_RECORD;
     if (stretch.isSoAt(nowMs) && this.#mend(counts, stretch, 2 * recordsMax)) return i;
+    if (stretch.count === 0) counts.epoch++;
     stretch.forget(true);
     const { from } = stretch;
     const to = counts.endOf(i);

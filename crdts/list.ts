@@ -12,28 +12,33 @@
  * A move counts where both say the same, so that the item is there, and once. It brings nothing back that was deleted. list-order.ts reads
  * both orders as one.
  *
- * Between two items that were written one right after the other, each further one has a longer name. Where names become too long, the items
- * around are moved to short ones, in the same order. (Two replicas that do so at once, while each has items the other lacks, may bring those
- * few out of order.)
+ * A deleted item keeps its move, so that a concurrent edit brings it back at its last place. To bound what that leaves behind, the ids of such
+ * items go into a ring of slots in `~to` (`#0`, `#1`, …; `#` is the next slot). The move of an id that drops out of the ring is removed.
+ *
+ * Places grow when many items go into one gap, and a path has a maximum length. As a last resort, the items with long places around the gap are
+ * moved to shorter ones, in the same order. Items with short places are never moved. Known limit: if another replica concurrently moves one of
+ * the relocated items, its move may lose; if it inserts between two of them, its item ends up next to the group.
  */
 import { HearsayError } from './error.ts';
-import { expiryAt, type Host, readRecord, removalsUnder, removeUnder, type TtlOption } from './host.ts';
+import { expiryAt, type Host, removalsUnder, type TtlOption } from './host.ts';
 import type { Found } from './list-counts.ts';
 import { ITEM } from './list-fields.ts';
 import { ListOrder, registerIn } from './list-order.ts';
-import { fieldPrefix, type Path } from './path.ts';
+import { removeFields } from './map-kinds.ts';
+import { fieldPrefix, PATH_BYTES_MAX, type Path } from './path.ts';
 import { isPosition, type Positions } from './positions.ts';
 import type { Edit } from './records.ts';
-import { registerConflicts, removeRecord, setRegister } from './types/register.ts';
-import type { Storable } from './value.ts';
+import { removeRecord, setRegister } from './types/register.ts';
+import type { Storable, Value } from './value.ts';
 
-/** A place is longer only where the list has no shorter one to give. */
-const PLACE_CHARS_MAX = 160;
-/** So long are those that items are moved to then, at most, if there is room. */
-const PLACE_CHARS_SHORT = 60;
+/** A place may take half of what the list's path leaves, and at least this much. The other half is for what the item holds. */
+const PLACE_CHARS_MIN = 160;
 /** Items on either side that are moved, at first and at most: a batch holds the moves of them all. */
 const REACH_MIN = 16;
 const REACH_MAX = 1_024;
+/** Deleted items that keep their moves. Each takes three records. */
+const DELETED_MOVES_MAX = 256;
+const RING = '#';
 
 /** What a list gives of an item. */
 export interface ItemLike<T> {
@@ -182,8 +187,10 @@ export class ListHandle<W, T extends Storable<T>, Item extends ItemLike<T>> {
   /** A place in that gap; `moves` make room for it. */
   #new(gap: Gap, except?: string): { readonly id: string; readonly moves: readonly Edit[] } {
     const id = this.#positions.between(...gap);
-    if (id.length <= PLACE_CHARS_MAX) return { id, moves: [] };
-    const { moves, gap: wider } = this.#straighten(gap[0], except);
+    const charsMax = Math.max(PLACE_CHARS_MIN, (PATH_BYTES_MAX - this.path.length) / 2);
+    const [left] = gap;
+    if (id.length <= charsMax || left === null) return { id, moves: [] };
+    const { moves, gap: wider } = this.#straighten(left, charsMax, except);
     return { id: this.#positions.between(...wider), moves };
   }
 
@@ -216,21 +223,26 @@ export class ListHandle<W, T extends Storable<T>, Item extends ItemLike<T>> {
     return found.place < except.place ? found : this.#order.nth(index + 1);
   }
 
-  /** Moves the items around the one at `place` to short names, but for `except`. What comes behind that one goes into `gap`. */
+  /** Moves the items with long places around the one at `place` to shorter ones, except for `except`. `gap` is the one after that item. */
   #straighten(
-    place: string | null,
+    place: string,
+    charsMax: number,
     except: string | undefined,
   ): { readonly moves: readonly Edit[]; readonly gap: Gap } {
     for (let reach = REACH_MIN; ; reach *= 2) {
-      const before = place === null ? [] : [...first(this.#order.from(place, true), reach)].toReversed();
-      const here = place === null ? undefined : this.#order.itemAt(place);
-      const behind = [...first(this.#order.from(place), reach)];
+      const crowded = (isReverse: boolean): Found[] => {
+        const found = [...first(this.#order.from(place, isReverse), reach)];
+        const end = found.findIndex((each) => each.place.length <= charsMax / 4);
+        return end < 0 ? found : found.slice(0, end);
+      };
+      const [before, behind] = [crowded(true).toReversed(), crowded(false)];
+      const here = this.#order.itemAt(place);
       const all = [...before, ...(here === undefined ? [] : [here]), ...behind];
-      const lower = before.length < reach ? null : this.#next(before[0]?.place ?? null, true);
-      const upper = behind.length < reach ? null : this.#next(behind.at(-1)?.place ?? null, false);
+      const lower = this.#next(before[0]?.place ?? place, true);
+      const upper = this.#next(behind.at(-1)?.place ?? place, false);
       const places: string[] = [];
       for (const _ of all) places.push(this.#positions.between(places.at(-1) ?? lower, upper));
-      if ((places[0]?.length ?? 0) > PLACE_CHARS_SHORT && reach < REACH_MAX) continue;
+      if ((places[0]?.length ?? 0) > charsMax / 2 && reach < REACH_MAX) continue;
       const moves = all.flatMap(({ id }, i) => (id === except ? [] : this.#movesTo(id, places[i] as string)));
       const at = all.length - behind.length;
       return { moves, gap: [places[at - 1] ?? lower, places[at] ?? upper] };
@@ -262,22 +274,52 @@ export class ListHandle<W, T extends Storable<T>, Item extends ItemLike<T>> {
   }
 
   #removeAll(ids: ReadonlySet<string>): W {
-    const edits = [...ids].flatMap((id) => [...removalsUnder(this.host, this.#prefixOf(id)), ...this.#unmove(id)]);
+    const edits: Edit[] = [];
+    const moved: string[] = [];
+    for (const id of ids) {
+      const removals = removalsUnder(this.host, this.#prefixOf(id));
+      for (const removal of removals) edits.push(removal);
+      if (removals.length > 0 && this.#order.movesOf(id).length > 0) moved.push(id);
+    }
     let isAnyLeft = false;
     for (const { id } of this.#order.from(null)) if ((isAnyLeft = !ids.has(id))) break;
-    // What others have noted of items that are gone would keep an empty list under its key.
-    if (ids.size > 0 && !isAnyLeft)
-      for (const map of [this.#order.to, this.#order.at]) edits.push(...removalsUnder(this.host, map));
-    return this.host.write(edits);
+    // The moves of deleted items would keep an empty list under its key.
+    return this.host.write(edits.concat(ids.size > 0 && !isAnyLeft ? this.#unmoveAll() : this.#keepMoves(moved, ids)));
+  }
+
+  /** Puts `moved` into the ring, and removes the moves of the deleted items that drop out. `deleted`: what the same write deletes. */
+  #keepMoves(moved: readonly string[], deleted: ReadonlySet<string>): Edit[] {
+    if (moved.length === 0) return [];
+    const edits = moved.slice(DELETED_MOVES_MAX).flatMap((id) => this.#unmove(id));
+    const note = (name: string, value: Value): number =>
+      edits.push(setRegister(registerIn(this.#order.to, name), value, 0));
+    const [next] = this.#order.movesOf(RING);
+    let slot = typeof next === 'number' ? next >>> 0 : 0;
+    for (const id of moved.slice(0, DELETED_MOVES_MAX)) {
+      const name = RING + (slot++ % DELETED_MOVES_MAX);
+      // Replicas that deleted concurrently have written to the same slot, so it may have several ids.
+      for (const old of this.#order.movesOf(name))
+        if (typeof old === 'string' && isPosition(old) && !deleted.has(old) && !this.#order.has(old))
+          edits.push(...this.#unmove(old));
+      note(name, id);
+    }
+    note(RING, slot);
+    return edits;
+  }
+
+  #unmoveAll(): Edit[] {
+    return [this.#order.to, this.#order.at].flatMap((map) => removalsUnder(this.host, map));
   }
 
   /** What says where the item was moved to is no more. */
   #unmove(id: string): Edit[] {
-    const path = registerIn(this.#order.to, id);
-    const places = readRecord(this.host, path, registerConflicts);
+    const places = this.#order.movesOf(id);
     if (places.length === 0) return [];
     const texts = places.filter((place): place is string => typeof place === 'string');
-    return [removeRecord(path), ...texts.map((place) => removeRecord(registerIn(this.#order.at, place)))];
+    return [
+      removeRecord(registerIn(this.#order.to, id)),
+      ...texts.map((place) => removeRecord(registerIn(this.#order.at, place))),
+    ];
   }
 
   /** Moves the item at `from`, so that it is then the one at `to`. Throws `ItemUnknown`. */
@@ -310,9 +352,9 @@ export class ListHandle<W, T extends Storable<T>, Item extends ItemLike<T>> {
     ];
   }
 
-  /** Removes every item seen here. */
+  /** Removes every item seen here. Other fields of the map, and documents in it, stay. */
   clear(): W {
-    return removeUnder(this.host, this.path);
+    return removeFields(this.host, this.path, 'list');
   }
 }
 

@@ -9,6 +9,14 @@
  * place, forwards or backwards, stays together, and taking turns at the end makes no name longer. Only who writes between two items
  * with no number between them adds a segment.
  *
+ * Repeated inserts into one gap would add a segment at every change of direction. Two rules keep those names short:
+ *
+ * - A writer that inserts between its latest item and the one it wrote before starts a *sparse* run, whose steps are far apart. It then divides
+ *   the unused steps. It predicts that the direction of two inserts ago repeats, and leaves more room on that side the longer this holds. So n
+ *   inserts forwards, backwards or alternating use about log n bits, and n inserts on random sides about n bits. Steps belong to one writer,
+ *   so its items still stay together.
+ * - From the third segment on, numbers are far apart too, so that several writers can divide a gap.
+ *
  * Always true: two writers never make the same name, nor one writer twice.
  *
  * Related: Weidner, Kleppmann, *The Art of the Fugue* (2023), which has the proof for trees of this kind. The package position-strings
@@ -21,6 +29,12 @@ const WRITER_CHARS = 8;
 const SAME = '!';
 /** Of a number that is written with so many digits. */
 const LENGTH_MAX = 8;
+/** Bounds the steps of a sparse run, and numbers that are spaced out. It fits in `LENGTH_MAX` digits. */
+const SPARSE_MAX = 2 ** 47;
+/** Distance between spaced-out numbers: it can be halved 32 times, and takes 7 characters. */
+const STRIDE = 2 ** 32;
+/** Names are dense up to this many segments, so that ordinary lists have the shortest ones. */
+const DENSE_SEGMENTS = 2;
 
 interface Segment {
   readonly number: number;
@@ -34,6 +48,19 @@ interface Segment {
 interface Run {
   first: number;
   last: number;
+  /** The step taken most recently. */
+  latest: number;
+  sparse?: Sparse | undefined;
+}
+
+/** The steps between `low` and `high` are unused, except for the run's latest. */
+interface Sparse {
+  low: number;
+  high: number;
+  /** Whether each of the last two inserts came after the one before it, the older first. */
+  directions: readonly [boolean, boolean];
+  /** Number of consecutive inserts whose direction was predicted. */
+  streak: number;
 }
 
 export class Positions {
@@ -49,6 +76,8 @@ export class Positions {
   between(left: string | null, right: string | null): string {
     const before = left === null ? [] : (segmentsOf(left) ?? []);
     const behind = right === null ? [] : (segmentsOf(right) ?? []);
+    const sparse = this.#divide(before, left, right) ?? this.#divide(behind, left, right);
+    if (sparse !== undefined) return sparse;
     let shared = 0;
     while (shared < before.length && shared < behind.length && isSame(before[shared], behind[shared])) shared++;
     const [a, b] = [before[shared], behind[shared]];
@@ -57,29 +86,71 @@ export class Positions {
     // Backwards: before all that I wrote there, also where there is something else before it, or some of it has gone.
     if (b !== undefined && behind.length === shared + 1 && !isWithinRun) {
       const run = this.#runOf(stem, b);
-      if (run !== undefined) return this.#name(stem, b.number, --run.first);
+      if (run !== undefined) return this.#name(stem, b.number, this.#extend(run, -1));
     }
     // `right` lies behind `left` and before whatever follows that.
-    if (a === undefined) return this.#begin(stem, b === undefined ? 0 : b.number - 1);
+    if (a === undefined) return this.#begin(stem, b === undefined ? 0 : b.number - stride(stem, b.number + SPARSE_MAX));
     const last = before.at(-1) as Segment;
     const stemOfLast = before.slice(0, -1);
     const run = this.#runOf(stemOfLast, last);
-    if (run !== undefined && !(isWithinRun && last === a)) return this.#name(stemOfLast, last.number, ++run.last);
-    if (b === undefined || a.number + 1 < b.number) return this.#begin(stem, a.number + 1);
+    if (run !== undefined && !(isWithinRun && last === a))
+      return this.#name(stemOfLast, last.number, this.#extend(run, 1));
+    if (b === undefined || a.number + 1 < b.number)
+      return this.#begin(stem, a.number + stride(stem, (b?.number ?? SPARSE_MAX) - a.number));
     const below = before[shared + 1];
-    return this.#begin([...stem, a], below === undefined ? 0 : below.number + 1);
+    const parent = [...stem, a];
+    if (below !== undefined) return this.#begin(parent, below.number + stride(parent, SPARSE_MAX - below.number));
+    const isTurn = run?.latest === a.step || run?.latest === b.step;
+    return this.#begin(parent, 0, isTurn && parent.length >= DENSE_SEGMENTS);
+  }
+
+  /** A name between `left` and `right` in the run of `neighbour`, if that is a sparse run of this writer with unused steps there. */
+  #divide(neighbour: readonly Segment[], left: string | null, right: string | null): string | undefined {
+    const stem = neighbour.slice(0, -1);
+    const last = neighbour.at(-1);
+    const run = last && this.#runOf(stem, last);
+    if (last === undefined || run?.sparse === undefined) return undefined;
+    const { sparse, latest } = run;
+    const [predicted, next] = sparse.directions;
+    for (const isAfter of [true, false]) {
+      const [low, high] = isAfter ? [latest, sparse.high] : [sparse.low, latest];
+      if (high - low < 2) continue;
+      const streak = isAfter === predicted ? sparse.streak + 1 : 0;
+      // A short streak is likely to be chance, so the step stays in the middle.
+      const margin = Math.ceil((high - low) / Math.max(2, streak - 1));
+      const step = next ? low + margin : high - margin;
+      const name = this.#name(stem, last.number, step);
+      if ((left !== null && name <= left) || (right !== null && name >= right)) continue;
+      run.latest = step;
+      run.sparse = { low, high, directions: [next, isAfter], streak };
+      return name;
+    }
+    return undefined;
   }
 
   #runOf(stem: readonly Segment[], { number, writer }: Segment): Run | undefined {
     return writer === this.#writer ? this.#runs.get(nameOf(stem) + textOf(number)) : undefined;
   }
 
-  #begin(stem: readonly Segment[], number: number): string {
+  #begin(stem: readonly Segment[], number: number, isSparse = false): string {
     const key = nameOf(stem) + textOf(number);
     const run = this.#runs.get(key);
-    if (run === undefined) this.#runs.set(key, { first: 0, last: 0 });
-    // Where it has written before, and all of that has gone from between the two.
-    return this.#name(stem, number, run === undefined ? 0 : ++run.last);
+    // This writer has used the number before, and those items are no longer in the gap.
+    if (run !== undefined) return this.#name(stem, number, this.#extend(run, 1));
+    const [low, high] = [-SPARSE_MAX, SPARSE_MAX];
+    this.#runs.set(
+      key,
+      isSparse
+        ? { first: low, last: high, latest: 0, sparse: { low, high, directions: [true, true], streak: 0 } }
+        : { first: 0, last: 0, latest: 0 },
+    );
+    return this.#name(stem, number, 0);
+  }
+
+  /** Takes the step after the last of the run, or before the first. */
+  #extend(run: Run, direction: 1 | -1): number {
+    run.sparse = undefined;
+    return (run.latest = direction > 0 ? ++run.last : --run.first);
   }
 
   #name(stem: readonly Segment[], number: number, step: number): string {
@@ -87,6 +158,10 @@ export class Positions {
     return nameOf(stem) + textOf(number) + writer + textOf(step);
   }
 }
+
+/** How far from its neighbour a new number under `stem` goes, when the next number in use is `distance` away. */
+const stride = (stem: readonly Segment[], distance: number): number =>
+  stem.length < DENSE_SEGMENTS ? 1 : Math.max(1, Math.min(STRIDE, Math.floor(distance / 2)));
 
 const nameOf = (stem: readonly Segment[]): string => stem.at(-1)?.name ?? '';
 

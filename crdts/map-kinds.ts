@@ -1,0 +1,47 @@
+/**
+ * Lists (list.ts) and documents (document-log.ts) are stored as fields of a map, and one map may hold both beside ordinary fields. This file tells
+ * the three kinds apart, so that each can be named and removed without the others.
+ *
+ * The fields of a list and of documents lie in a few ranges of names. Each range is skipped with one seek, whatever its size.
+ */
+import { kindOfField } from './chunk-path.ts';
+import { groupsIn, type Host, removalsUnder, removeUnder } from './host.ts';
+import { isListField, ITEM } from './list-fields.ts';
+import { endOfName, fieldPrefix, nameAt, type Path } from './path.ts';
+
+/** `map` stands for ordinary fields. */
+export type MapKind = 'map' | 'list' | 'document';
+
+export const kindOfName = (field: string): MapKind =>
+  isListField(field) ? 'list' : kindOfField(field) === null ? 'map' : 'document';
+
+/** The names of the fields where anything lives, after `after`. */
+function* fieldsOf<W>(host: Host<W>, map: Path, after?: string): Generator<string> {
+  const endOf = (path: Path): number => endOfName(path, map.length);
+  for (const field of groupsIn(host, map, endOf, { after }, (name) => fieldPrefix(map, name)))
+    yield nameAt(field, map.length);
+}
+
+/** Names that sort before each range of one kind: items, ordinary fields, moves and documents, and ordinary fields between those. */
+const SEEKS = [undefined, ITEM, `${ITEM}z`, '~asz', '~at', '~doc:', '~doc:\x7f', '~tnz', '~to'];
+
+/** The kinds that the map at `map` holds. */
+export function kindsIn<W>(host: Host<W>, map: Path): Set<MapKind> {
+  const kinds = new Set<MapKind>();
+  let found = '';
+  for (const after of SEEKS) {
+    if (after !== undefined && after < found) continue;
+    const { done, value } = fieldsOf(host, map, after).next();
+    if (done === true) break;
+    kinds.add(kindOfName((found = value)));
+  }
+  return kinds;
+}
+
+/** Removes the fields of one kind. If there are others, this is one batch, with a batch's limits. */
+export function removeFields<W>(host: Host<W>, map: Path, kind: MapKind): W {
+  const kinds = kindsIn(host, map);
+  if (kinds.size <= (kinds.has(kind) ? 1 : 0)) return removeUnder(host, map);
+  const fields = [...fieldsOf(host, map)].filter((name) => kindOfName(name) === kind);
+  return host.write(fields.flatMap((name) => removalsUnder(host, fieldPrefix(map, name))));
+}
