@@ -8,6 +8,7 @@
  * A handle is a name, not a thing: making one costs nothing and reads nothing, and it never goes stale.
  */
 import { readStored } from './damage.ts';
+import { HearsayError } from './error.ts';
 import {
   type BiasOption,
   expiryAt,
@@ -274,6 +275,20 @@ export class ListItem<W, T extends Storable<T> = Value> extends Place<W> impleme
     this.#remove = remove;
   }
 
+  /**
+   * The item as a map. Changing a field throws `TypeMismatch` while the item is an object that `push`, `insert` or `set` stored as one value:
+   * the list would go on showing that object.
+   */
+  override map(): MapHandle<W> {
+    const check = (): void => {
+      if (Object.prototype.toString.call(this.register().get()) !== '[object Object]') return;
+      const text = 'this list item is stored as one value, so its fields cannot be changed one by one';
+      const advice = 'replace it with list.set(index, value), or create items with list.add().map()';
+      throw new HearsayError('TypeMismatch', `${text}: ${advice}`, { id: this.id });
+    };
+    return new MapHandle(guarded(this.host, check), typed(this.prefix, 'map'));
+  }
+
   /** Removes it from the list. What is written to it concurrently survives. */
   override delete(): W {
     return this.#remove();
@@ -284,6 +299,17 @@ export class ListItem<W, T extends Storable<T> = Value> extends Place<W> impleme
     return (this.register().get() ?? this.things().next().value?.value()) as T | undefined;
   }
 }
+
+/** `host`, calling `check` before each write. */
+const guarded = <W>(host: Host<W>, check: () => void): Host<W> =>
+  new Proxy(host, {
+    get(_, name: keyof Host<W>) {
+      const member = host[name];
+      if (typeof member !== 'function') return member;
+      if (name === 'write' || name === 'removeUnder') check();
+      return member.bind(host);
+    },
+  });
 
 export type List<W, T extends Storable<T> = Value> = ListHandle<W, T, ListItem<W, T>>;
 

@@ -403,7 +403,7 @@ describe('what goes wrong', () => {
     [['bogus']],
     [['get']],
     [['get', 'a', 'b']],
-    [['get', 'a', '--type', 'list']],
+    [['get', 'a', '--type', 'table']],
     [['set', 'a', 'b', '--ttl', 'soon']],
     [['set', 'a', 'b', '--ttl', '10000000000d']],
     [['set', 'a', 'b', '--w', 'many']],

@@ -663,7 +663,7 @@ describe('what is wrong', () => {
     ['OPTIONS', '/v1/keys/a', 'MethodNotAllowed', 405],
     ['PATCH', '/v1/keys/a', 'MethodNotAllowed', 405],
     ['GET', '/v1/keys/a?typo=1', 'InvalidRequest', 400],
-    ['GET', '/v1/keys/a?type=list', 'InvalidRequest', 400],
+    ['GET', '/v1/keys/a?type=table', 'InvalidRequest', 400],
     ['GET', '/v1/keys/a?type=set&type=map', 'InvalidRequest', 400],
     ['GET', '/v1/keys/a?field=x', 'NotFound', 404],
     ['GET', '/v1/keys/a?element=1', 'InvalidRequest', 400],

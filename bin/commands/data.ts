@@ -9,6 +9,7 @@ import { keyLine } from '../keys.ts';
 import { isTerminal, type Json, note, oneLine, print, printJson, table, valueCell, valueText } from '../output.ts';
 import { SessionFile } from '../session-file.ts';
 import { type Source, sourceOf, type NodeOptions } from '../source.ts';
+import { typesOf } from '../types-at.ts';
 import { tellOfWildcards, wildcardHint } from '../wildcards.ts';
 
 /** What is asked of other members. */
@@ -42,6 +43,7 @@ export interface GetOptions extends PlaceOptions, PageOptions {
 
 interface Thing {
   readonly type: string;
+  readonly kinds?: readonly string[];
   readonly value: Json;
   readonly conflicts?: readonly Json[];
 }
@@ -51,6 +53,7 @@ interface Listed {
   readonly key?: string;
   readonly field?: string;
   readonly type: string;
+  readonly kinds?: readonly string[];
   readonly value?: Json;
   /** Where sizes were asked for. */
   readonly records?: number;
@@ -111,7 +114,8 @@ export async function get(key: string, options: GetOptions): Promise<void> {
   const answer = await ask<Thing | { values: readonly Thing[] }>(options, 'GET', key, placeQuery(options)).catch(
     async (error: unknown) => {
       // A document may be larger than a map that is printed whole.
-      const documents = options.json || !isTooLarge(error) ? [] : await documentsOf(key, options);
+      const documents =
+        options.json || options.type === 'list' || !isTooLarge(error) ? [] : await documentsOf(key, options);
       for (const document of documents) await print(valueText(documentText(document)));
       if (documents.length > 0) return { values: [] };
       throw options.json || options.type !== undefined ? error : withHint(error, key);
@@ -119,12 +123,15 @@ export async function get(key: string, options: GetOptions): Promise<void> {
   );
   if (options.json) return printJson(answer);
   const values = 'values' in answer ? answer.values : [answer];
-  for (const { type, value, conflicts } of values) {
-    const label = values.length > 1 ? `${type}\t` : '';
-    const { rest, kinds } = apart(value);
-    if (rest !== undefined) for (const line of linesOf(type, rest)) await print(label + line);
+  for (const thing of values) {
+    const { type, value, conflicts } = thing;
+    const label = (name: string): string => (values.length > 1 ? `${name}\t` : '');
+    const { rest, kinds } = type === 'document' ? { rest: undefined, kinds: [type] } : apart(value);
+    const [name = type] = typesOf(thing).filter((each) => each !== 'document');
+    if (rest !== undefined) for (const line of linesOf(type, rest)) await print(label(name) + line);
     if (kinds.length > 0)
-      for (const document of await documentsOf(key, options)) await print(valueText(documentText(document)));
+      for (const document of await documentsOf(key, options))
+        await print(label('document') + valueText(documentText(document)));
     if (conflicts !== undefined) note(`${conflicts.length} concurrent values, this one won; --json shows them all`);
   }
 }
@@ -149,7 +156,7 @@ function withHint(error: unknown, key: string): unknown {
 const NOTHING_HINT =
   'A flag that is off, a counter at 0 and an empty set are not there either. They read so with their --type.';
 
-/** A set or a map of any size, a page at a time. */
+/** A set, a map or a list of any size, a page at a time. */
 async function getPages(key: string, { after, ...options }: GetOptions): Promise<void> {
   await using source = await sourceOf(options);
   const path = pathOf(key);
@@ -157,6 +164,14 @@ async function getPages(key: string, { after, ...options }: GetOptions): Promise
     case 'map': {
       const query = { ...placeQuery(options), values: 'true' };
       await printListing(pagesOf<Listed>(source, path, query, { ...options, after }, nameCount), 'FIELD', options);
+      return;
+    }
+    case 'list': {
+      const query = { ...placeQuery(options), values: 'true' };
+      type Item = { readonly id: string; readonly value?: Json };
+      for await (const page of pagesOf<Item>(source, path, query, { ...options, after }, ({ length }) => length)) {
+        for (const item of page) await print(options.json ? jsonText(item) : valueCell(item.value));
+      }
       return;
     }
     case 'set':
@@ -169,7 +184,10 @@ async function getPages(key: string, { after, ...options }: GetOptions): Promise
       return;
     }
     default:
-      throw usageFailure('parts are of sets and maps', 'Say which it is: --type set, set-remove-wins or map.');
+      throw usageFailure(
+        'parts are of sets, maps and lists',
+        'Say which it is: --type set, set-remove-wins, map or list.',
+      );
   }
 }
 
@@ -256,16 +274,21 @@ async function printListing(
 function lines(items: readonly Listed[], { json, keys }: ListOptions, head: string | null): string[] {
   if (json) return items.map(jsonText);
   if (keys) return [...new Set(items.map((item) => keyLine(nameOf(item))))];
-  const rows = items.map((item) => [oneLine(nameOf(item)), item.type, ...detailsOf(item)]);
+  const rows = items.flatMap((item) => {
+    // A size is that of the whole map, so it has one row.
+    const types = item.records === undefined ? typesOf(item) : [typesOf(item).join('+')];
+    return types.map((type) => [oneLine(nameOf(item)), type, ...detailsOf(item, type)]);
+  });
   if (!isTerminal) return rows.map((row) => row.join('\t'));
   const titles = items[0]?.records === undefined ? ['VALUE'] : ['RECORDS', 'SIZE'];
   return rows.length === 0 ? [] : table([head ?? '', 'TYPE', ...titles], rows).slice(head === null ? 1 : 0);
 }
 
 /** Its value, or, where that was asked for, how much it is. */
-function detailsOf({ value, records, bytes = 0, isMore, isDamaged }: Listed): string[] {
+function detailsOf(item: Listed, type: string): string[] {
+  const { value, records, bytes = 0, isMore, isDamaged } = item;
   if (isDamaged === true) return ['(damaged)'];
-  if (records === undefined) return [valueCell(summary(value))];
+  if (records === undefined) return [valueCell(summary(value, type, typesOf(item)))];
   const more = isMore === true ? '+' : '';
   return [`${records}${more}`, isTerminal ? `${bytesText(bytes)}${more}` : `${bytes}${more}`];
 }

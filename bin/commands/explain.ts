@@ -23,7 +23,7 @@ export interface ExplainOptions extends NodeOptions, PageOptions {
   readonly type?: string;
 }
 
-type Explained = Explanation['items'][number];
+type Explained = Explanation['items'][number] & { readonly partOf?: 'list' | 'document' };
 type Dot = Explained['dots'][number];
 
 export async function explain(key: string, { json, ...options }: ExplainOptions): Promise<void> {
@@ -65,7 +65,7 @@ const SIGNS: Readonly<Record<Dot['outcome'], string>> = {
 function* lines(record: Explained, names: ReadonlyMap<string, string>, isFurther: boolean): Generator<string> {
   const { type, isPresent, value, rule, dots, residue, replaced, expiresMs } = record;
   if (isFurther) yield '';
-  yield `${paint(placeText(record), 'bold')}  ${type}  ${readsText(type, isPresent, value)}`;
+  yield `${paint(placeText(record), 'bold')}  ${typeText(record)}  ${readsText(type, isPresent, value)}`;
   yield dim(`  ${rule}`);
   for (const dot of dots) {
     const head = [
@@ -89,6 +89,8 @@ function* lines(record: Explained, names: ReadonlyMap<string, string>, isFurther
     yield `    ${saysText(type, { ...was, kind: 'value' })}  by ${oneLine(was.name ?? was.node?.slice(0, 8) ?? dotText(was.dot))}  ${timeText(was.timeMs)}  replaced ${timeText(was.atMs)}${by}`;
   }
 }
+
+const typeText = ({ type, partOf }: Explained): string => (partOf === undefined ? type : `${type} in a ${partOf}`);
 
 const isOfSet = (type: string): boolean => type === 'set' || type === 'set-remove-wins';
 const isOfFlag = (type: string): boolean => type === 'flag' || type === 'flag-disable-wins';
@@ -141,7 +143,7 @@ export async function versions(key: string, { json, ...options }: ExplainOptions
         timeText(dot.timeMs),
         dotText(dot.dot),
         placeText(record),
-        record.type,
+        typeText(record),
       ]);
       for (const line of rowsText(VERSION_HEAD, rows)) await print(line);
     }

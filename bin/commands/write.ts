@@ -5,7 +5,7 @@ import { keysFromInput } from '../keys.ts';
 import { type Json, print, printJson, valueText } from '../output.ts';
 import { typesAt } from '../types-at.ts';
 import { tellOfWildcards } from '../wildcards.ts';
-import { besides } from './beside.ts';
+import { besides, refuseMixing } from './beside.ts';
 import { ask, type PlaceOptions, placeQuery } from './data.ts';
 
 export interface WriteOptions extends PlaceOptions {
@@ -23,12 +23,14 @@ const AT_A_TIME = 128;
 
 export async function set(key: string, text: string, options: WriteOptions): Promise<void> {
   const value = parseValue(text, options.string === true);
+  await refuseMixing(key, 'register', options);
   const tellOthers = besides(key, 'register', options, value);
   await tell(options, await ask(options, 'PUT', key, placeQuery(options, 'register'), { value, ttlMs: options.ttl }));
   await tellOthers();
 }
 
 export async function incr(key: string, amount: number, options: PlaceOptions): Promise<void> {
+  await refuseMixing(key, 'counter', options);
   const tellOthers = besides(key, 'counter', options);
   const query = placeQuery(options, 'counter');
   const answer = await ask<Written>(options, 'POST', key, query, { op: 'add', amount });
@@ -45,6 +47,7 @@ export async function changeSet(
 ): Promise<void> {
   const query = placeQuery(options, 'set');
   const values = texts.map((text) => parseValue(text, options.string === true));
+  if (op === 'add') await refuseMixing(key, 'set', options);
   const tellOthers = besides(key, options.type ?? 'set', options);
   await forEach(values, options, (value) => ask(options, 'POST', key, query, { op, value, ttlMs: options.ttl }));
   await tellOthers();
@@ -52,8 +55,10 @@ export async function changeSet(
 
 /** `hearsay list`: pushes are requests one after the other, since their order is what they are about. */
 export async function changeList(key: string, changes: readonly object[], options: WriteOptions): Promise<void> {
+  // Nodes of every release accept `map`, and scripts read it in the answer.
   const query = placeQuery(options, 'map');
-  const tellOthers = besides(key, 'map', options);
+  await refuseMixing(key, 'list', options);
+  const tellOthers = besides(key, 'list', options);
   for (const change of changes) await tell(options, await ask<Written>(options, 'POST', key, query, change));
   await tellOthers();
 }
@@ -73,9 +78,10 @@ export async function setFlags(value: boolean, keys: readonly string[], options:
   const isMany = key === undefined || keys.length > 1 || isPiped;
   const tellOthers = isMany ? nothing : besides(key, options.type ?? 'flag', options);
   for await (const some of isPiped ? keysFromInput() : [keys]) {
-    await forEach(some, options, (each) =>
-      ask(options, 'PUT', each, placeQuery(options, 'flag'), { value, ttlMs: options.ttl }),
-    );
+    await forEach(some, options, async (each) => {
+      if (value) await refuseMixing(each, 'flag', options);
+      return ask(options, 'PUT', each, placeQuery(options, 'flag'), { value, ttlMs: options.ttl });
+    });
   }
   await tellOthers();
 }

@@ -3,7 +3,17 @@ import { type Command, Option } from 'commander';
 import { collect, parseCount, parseLevel, parseTimeout, URL_DEFAULT } from '../arguments.ts';
 import { usageFailure } from '../failure.ts';
 
-export const TYPES = ['register', 'counter', 'flag', 'flag-disable-wins', 'set', 'set-remove-wins', 'map'];
+export const TYPES = [
+  'register',
+  'counter',
+  'flag',
+  'flag-disable-wins',
+  'set',
+  'set-remove-wins',
+  'map',
+  'list',
+  'document',
+];
 export const SETS = ['set', 'set-remove-wins'];
 export const FLAGS = ['flag', 'flag-disable-wins'];
 

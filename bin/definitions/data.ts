@@ -61,7 +61,7 @@ function defineList(program: Command): void {
 export function defineData(program: Command): void {
   withR(
     withPages(
-      withDir(placeCommand(program, 'get', 'Print what is under a key, or a part of a set or map.', TYPES)),
+      withDir(placeCommand(program, 'get', 'Print what is under a key, or a part of a set, map or list.', TYPES)),
       'items',
     ),
   )
@@ -77,6 +77,7 @@ export function defineData(program: Command): void {
         'hearsay get tags --has milk',
         'hearsay get tags --type set --all | wc -l',
         'hearsay get user:1 --type map --limit 10 --after name',
+        'hearsay get todo --type list --limit 10',
         'hearsay get cart --r quorum',
         'hearsay get greeting --all-versions',
       ),
@@ -110,6 +111,7 @@ export function defineData(program: Command): void {
         'hearsay ls --keys --all user: | hearsay del -',
         'hearsay del user:1 --field name',
         'hearsay del visits --type counter',
+        'hearsay del todo --type list',
       ),
     )
     .action(async (keys: string[], options: PlaceOptions) => (await write()).del(keys, options));

@@ -249,8 +249,15 @@ export class RemoteList<T extends Storable<T> = Value> extends Handle {
     return this.write('POST', options, { op: 'remove', index, count });
   }
 
-  clear(options?: WriteOptions): Promise<Written> {
-    return this.write('DELETE', options);
+  /** Removes the items. Other fields of the map, and documents in it, stay. */
+  async clear(options?: WriteOptions): Promise<Written> {
+    try {
+      return await write(this.requests, this.address, 'DELETE', options, { type: 'list' });
+    } catch (error) {
+      // An older node knows lists only as maps, and clears the whole map.
+      if (error instanceof ClientError && error.code === 'InvalidRequest') return this.write('DELETE', options);
+      throw error;
+    }
   }
 }
 
@@ -365,13 +372,14 @@ export class RemotePlace {
 }
 
 interface JsonThing {
-  readonly type: TypeName;
+  readonly type: TypeName | 'list';
   readonly value: Json;
   readonly conflicts?: readonly Json[];
 }
 
 const thingOf = ({ type, value, conflicts }: JsonThing): Thing => ({
-  type,
+  // As in the library, a list is a map whose value is an array.
+  type: type === 'list' ? 'map' : type,
   value: fromAnswer(value),
   ...(conflicts && { conflicts: conflicts.map((each) => fromAnswer(each)) }),
 });

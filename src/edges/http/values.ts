@@ -8,6 +8,7 @@ import { TYPE_BYTES, type TypeName } from '../../../crdts/path.ts';
 import type { Value } from '../../../crdts/value.ts';
 import type { ApiPlaces, Writes } from './api-store.ts';
 import { fromJson, type Json, parseJson, toJson } from './json.ts';
+import { type AskedType, removeKind } from './kinds.ts';
 import { invalidRequest } from './request.ts';
 import type { Body } from './route.ts';
 import { integer, NUMBER, object, oneOf, type Schema } from './schema.ts';
@@ -23,6 +24,8 @@ export const VALUE: Schema = {
 };
 
 export const TYPE: Schema = { ...oneOf(...TYPES), title: 'Type' };
+
+export const ASKED_TYPE: Schema = { ...oneOf(...TYPES, 'list', 'document'), title: 'AskedType' };
 
 const TTL: Schema = { ...NUMBER, description: 'Time to live in milliseconds, more than 0; default: for ever.' };
 
@@ -91,7 +94,7 @@ export type SetType = 'set' | 'set-remove-wins';
 
 type ContainerType = SetType | 'map';
 
-export const isSet = (type: TypeName | undefined): type is SetType => type === 'set' || type === 'set-remove-wins';
+export const isSet = (type: AskedType | undefined): type is SetType => type === 'set' || type === 'set-remove-wins';
 
 export const isContainer = (type: TypeName): type is ContainerType => type === 'map' || isSet(type);
 
@@ -100,7 +103,7 @@ export const setOf = (place: Place<Writes>, type: SetType): SetHandle<Writes> =>
 /** Whether an element is in the set. Throws `InvalidRequest` for a type without elements, and for text that is not JSON. */
 export function hasElement(
   place: Place<Writes>,
-  type: TypeName | undefined,
+  type: AskedType | undefined,
   text: string,
 ): { element: Json; value: boolean } {
   if (!isSet(type)) throw invalidRequest("'element' goes with type=set or set-remove-wins");
@@ -119,19 +122,22 @@ export function elementOf(name: string, text: string): Value {
 }
 
 /** PUT: a register's value, a flag's state. Throws `InvalidRequest` for types that are not replaced as a whole. */
-export function put(place: Place<Writes>, type: TypeName, body: Body): Writes {
+export function put(place: Place<Writes>, type: AskedType, body: Body): Writes {
+  refuseDocument(type);
   const ttl = ttlOf(body);
   if (type === 'register') return place.register().set(fromJson(body['value']), ttl);
   if (type !== 'flag' && type !== 'flag-disable-wins') {
-    throw invalidRequest(`a ${type} is not replaced as a whole: POST an operation, such as {"op": "add", …}`);
+    const op = type === 'list' ? 'insert' : 'add';
+    throw invalidRequest(`a ${type} is not replaced as a whole: POST an operation, such as {"op": "${op}", …}`);
   }
   if (typeof body['value'] !== 'boolean') throw invalidRequest('the value of a flag must be true or false');
   if (!body['value'] && ttl.ttlMs !== undefined) throw invalidRequest('only a flag that is on can have a ttlMs');
   return body['value'] ? place.flag(bias(type)).enable(ttl) : place.flag(bias(type)).disable();
 }
 
-/** POST: an operation on a counter, a set, or a map that is a list. */
-export function operate(place: Place<Writes>, type: TypeName, body: Body): Writes {
+/** POST: an operation on a counter, a set or a list, which may also be called a map. */
+export function operate(place: Place<Writes>, type: AskedType, body: Body): Writes {
+  refuseDocument(type);
   const op = body['op'];
   if (type === 'counter' && op === 'add') {
     checkFields(body, ['op', 'amount']);
@@ -144,11 +150,16 @@ export function operate(place: Place<Writes>, type: TypeName, body: Body): Write
     const element = fromJson(body['value']);
     return op === 'add' ? set.add(element, ttlOf(body)) : set.remove(element);
   }
-  const written = type === 'map' ? changeList(place.list(), body) : undefined;
+  const written = type === 'list' || type === 'map' ? changeList(place.list(), body) : undefined;
   if (written !== undefined) return written;
   const known =
-    'add (counter, set), remove (set), insert, move, remove (map, for lists); PUT writes registers and flags, DELETE resets and clears';
+    'add (counter, set), remove (set), insert, move, remove (list); PUT writes registers and flags, DELETE resets and clears';
   throw invalidRequest(`a ${type} has no operation ${JSON.stringify(op) ?? 'in the body'}; "op" is one of ${known}`);
+}
+
+function refuseDocument(type: AskedType): void {
+  if (type === 'document')
+    throw invalidRequest('a document is edited through its library (Yjs, Automerge); HTTP can read and delete it');
 }
 
 function changeList(items: List<Writes>, body: Body): Writes | undefined {
@@ -175,7 +186,7 @@ function changeList(items: List<Writes>, body: Body): Writes | undefined {
 }
 
 /** DELETE: what is seen here, as one type or, without one, whatever it is. */
-export function remove(place: Place<Writes>, type: TypeName | undefined): Writes {
+export function remove(place: Place<Writes>, type: AskedType | undefined): Writes {
   switch (type) {
     case undefined:
       return place.delete();
@@ -191,6 +202,9 @@ export function remove(place: Place<Writes>, type: TypeName | undefined): Writes
       return setOf(place, type).clear();
     case 'map':
       return place.map().clear();
+    case 'list':
+    case 'document':
+      return removeKind(place, type);
   }
 }
 
@@ -212,7 +226,7 @@ function counterJson(place: Place<Writes>): Json {
 }
 
 /** Of a set or map that has more than one answer takes: such are never cut short unseen. */
-export const tooLarge = (type: TypeName): HearsayError =>
+export const tooLarge = (type: AskedType): HearsayError =>
   new HearsayError(
     'AnswerTooLarge',
     `the ${type} is too large for one answer: read it in pages (limit, after), or ask for one element or field`,

@@ -2,9 +2,10 @@
  * The routes about why things are as they are: `store.inspect()` over HTTP. Answers are its plain values, with users' values
  * in the tagged form of json.ts.
  */
-import type { TypeName } from '../../../../crdts/path.ts';
+import { kindOfName } from '../../../../crdts/map-kinds.ts';
 import type { Value } from '../../../../crdts/value.ts';
 import { toJson } from '../json.ts';
+import { type AskedType, isInMap, storedType } from '../kinds.ts';
 import { limitOf, PAGE_PARAMETERS } from '../listing.ts';
 import type { Parameters, Query } from '../request.ts';
 import { type Answer, type Call, json, type Route } from '../route.ts';
@@ -52,6 +53,7 @@ const EXPLANATION = object(
     items: list(
       object({
         ...RECORD,
+        'partOf?': { ...oneOf('list', 'document'), description: 'Of a record that stores a part of one.' },
         isPresent: BOOLEAN,
         'value?': VALUE,
         rule: SENTENCE,
@@ -207,12 +209,7 @@ export const INSPECT_ROUTES: readonly Route[] = [
     query: { ...PLACE_PARAMETERS, ...PAGE_PARAMETERS },
     answer: json(EXPLANATION),
     codes: [...CURSOR_CODES, 'InvalidValue', 'PathTooLong'],
-    handle: async ({ store, part, query }) =>
-      answer(
-        await store
-          .inspect()
-          .explain(part, { fields: query.all('field'), type: query.text<TypeName>('type'), ...pageIn(query) }),
-      ),
+    handle: explain,
   },
   {
     method: 'GET',
@@ -304,3 +301,17 @@ const pageInBody = (body: Readonly<Record<string, unknown>>): PageAsked => ({
 
 /** Plain values, and users' values among them. */
 const answer = (plain: object): Answer => ({ json: toJson(plain as Value) });
+
+/** With `type=list` or `document`, the other records of the map are left out, so a page may be short or empty and still have a `next`. */
+async function explain({ store, part, query }: Call): Promise<Answer> {
+  const [fields, type] = [query.all('field'), query.text<AskedType>('type')];
+  const page = await store.inspect().explain(part, { fields, type: type && storedType(type), ...pageIn(query) });
+  const { items } = page as { readonly items: readonly { readonly fields?: readonly string[] }[] };
+  const named = items.flatMap((item) => {
+    const kinds = (item.fields ?? []).map(kindOfName);
+    if (isInMap(type) && kinds[fields.length] !== type) return [];
+    const partOf = kinds.findLast(isInMap);
+    return [{ ...item, ...(partOf && { partOf }) }];
+  });
+  return answer({ ...page, items: named });
+}

@@ -18,12 +18,14 @@ import {
   writing,
 } from '../demands.ts';
 import { type Json, toJson } from '../json.ts';
+import { type AskedType, KINDS, kindsField, listIn, storedType, withoutList } from '../kinds.ts';
 import { CONTENT_PARAMETERS, listContents, listKeys } from '../listing.ts';
 import { invalidRequest, type Parameters } from '../request.ts';
 import { type Answer, type Body, type Call, json, type Route } from '../route.ts';
 import { BOOLEAN, COUNT, ID, list, object, orNull, type Schema, TEXT } from '../schema.ts';
 import {
   type Address,
+  ASKED_TYPE,
   conflictsOf,
   hasElement,
   OPERATION_BODY,
@@ -42,7 +44,7 @@ import { watchEvents } from '../watching.ts';
 
 /** Where in a key. */
 export const PLACE_PARAMETERS = {
-  type: { schema: TYPE, description: 'As which type; several may live under one key.' },
+  type: { schema: ASKED_TYPE, description: 'As which type; several may live under one key.' },
   field: { schema: list(TEXT), description: 'A field of the map under the key; repeated, it leads into maps within.' },
 } satisfies Parameters;
 
@@ -53,7 +55,7 @@ const NEXT: Schema = { ...orNull(TEXT), description: 'The `after` of the next pa
 
 export const pageOf = (item: Schema): Schema => object({ items: list(item), next: NEXT });
 
-const TYPED_VALUE = { type: TYPE, value: VALUE, 'conflicts?': list(VALUE) };
+const TYPED_VALUE = { type: ASKED_TYPE, 'kinds?': KINDS, value: VALUE, 'conflicts?': list(VALUE) };
 
 const READ_ANSWER: Schema = {
   title: 'Read',
@@ -65,16 +67,17 @@ const READ_ANSWER: Schema = {
     object({ ...PLACE_FIELDS, ...TYPED_VALUE }, { description: 'With `type`.' }),
     object({ ...PLACE_FIELDS, type: TYPE, element: VALUE, value: BOOLEAN }, { description: 'With `element`.' }),
     object(
-      { ...PLACE_FIELDS, type: TYPE, items: list({}), next: NEXT },
+      { ...PLACE_FIELDS, type: ASKED_TYPE, items: list({}), next: NEXT },
       {
-        description: 'A page: the elements of a set, or { field, type, value? } of a map.',
+        description:
+          'A page: the elements of a set, { field, type, kinds?, value? } of a map, or { id, value? } of a list.',
       },
     ),
   ],
 };
 
 const WRITTEN = object(
-  { ...PLACE_FIELDS, 'type?': TYPE, 'value?': VALUE, dots: list(TEXT), 'acknowledged?': list(ID) },
+  { ...PLACE_FIELDS, 'type?': ASKED_TYPE, 'value?': VALUE, dots: list(TEXT), 'acknowledged?': list(ID) },
   { title: 'Written', description: '`value`: the sum of a counter. `acknowledged`: where `w` was asked for.' },
 );
 
@@ -132,6 +135,7 @@ export const KEY_ROUTES: readonly Route[] = [
         object({
           key: TEXT,
           type: TYPE,
+          'kinds?': KINDS,
           'value?': VALUE,
           'records?': COUNT,
           'bytes?': COUNT,
@@ -161,6 +165,7 @@ export const KEY_ROUTES: readonly Route[] = [
       'AnswerTooLarge',
       'InvalidJson',
       'InvalidValue',
+      'ItemUnknown',
       'NotFound',
       'OutsideInterests',
       'PathTooLong',
@@ -241,19 +246,20 @@ function read(call: Call): Promise<Answer> {
 
 function readDocuments(call: Call): Promise<Answer> {
   const address = addressOf(call);
-  return reading(call, address.key, async (places) => {
-    const documents = await documentsAt(placeAt(places, address));
-    const items = documents.map(({ value, ...rest }) => ({
-      ...rest,
-      ...(value !== undefined && { value: toJson(value) }),
-    }));
-    return { ...named(address), items };
-  });
+  return reading(call, address.key, async (places) => ({
+    ...named(address),
+    items: await documentsJson(placeAt(places, address)),
+  }));
+}
+
+async function documentsJson(place: Place<Writes>): Promise<object[]> {
+  const documents = await documentsAt(place);
+  return documents.map(({ value, ...rest }) => ({ ...rest, ...(value !== undefined && { value: toJson(value) }) }));
 }
 
 async function readFrom(place: Place<Writes>, address: Address, call: Call): Promise<Json | object> {
   const { query } = call;
-  const type = query.text<TypeName>('type');
+  const type = query.text<AskedType>('type');
   const element = query.text('element');
   if (Object.keys(CONTENT_PARAMETERS).some((name) => query.has(name))) {
     if (element !== undefined) throw invalidRequest("'element' asks for one element, and not for a page");
@@ -261,26 +267,40 @@ async function readFrom(place: Place<Writes>, address: Address, call: Call): Pro
   }
   if (element !== undefined) return { ...named(address), type: type ?? null, ...hasElement(place, type, element) };
   if (type === undefined) return readAll(place, address, call);
+  if (type === 'list') return { ...named(address), type, value: await readWhole(address, type, call) };
+  if (type === 'document') {
+    const documents = await documentsJson(place);
+    if (documents.length === 0) throw notFound(address, type);
+    return { ...named(address), type, value: documents };
+  }
   const value = isContainer(type) ? await readWhole(address, type, call) : readOne(place, type);
   if (value === undefined) throw notFound(address, type);
-  return { ...named(address), type, value, ...conflictsIn(place, type) };
+  return { ...named(address), type, value, ...kindsField(() => place, type), ...conflictsIn(place, type) };
 }
 
 /** Everything at a place, one item for each type. */
 async function readAll(place: Place<Writes>, address: Address, { store }: Call): Promise<object> {
   const things = await store.inspect().things(address.key, { fields: address.fields });
   if (things.length === 0) throw notFound(address);
-  const values = things.map(({ type, value }) => {
+  const values = things.flatMap(({ type, value }): object[] => {
     if (value === undefined) throw tooLarge(type);
-    return { type, value: toJson(value), ...conflictsIn(place, type) };
+    const kinds = kindsField(() => place, type)?.kinds;
+    if (kinds?.includes('list') !== true || Array.isArray(value))
+      return [{ type, value: toJson(value), ...(kinds && { kinds }), ...conflictsIn(place, type) }];
+    // As one object, a list beside other fields would show its internal names.
+    const others = kinds.filter((kind) => kind !== 'list');
+    return [
+      { type, value: toJson(withoutList(value)), ...(others.includes('document') && { kinds: others }) },
+      { type: 'list', value: toJson(listIn(value)) },
+    ];
   });
   return { ...named(address), values };
 }
 
-async function readWhole({ key, fields }: Address, type: TypeName, { store, signal }: Call): Promise<Json> {
-  const value = await store.inspect().whole(key, { fields, type, signal: signal() });
+async function readWhole({ key, fields }: Address, type: AskedType, { store, signal }: Call): Promise<Json> {
+  const value = await store.inspect().whole(key, { fields, type: storedType(type), signal: signal() });
   if (value === undefined) throw tooLarge(type);
-  return toJson(value);
+  return toJson(type === 'list' ? listIn(value) : value);
 }
 
 function conflictsIn(place: Place<Writes>, type: TypeName): { conflicts?: Json } | undefined {
@@ -290,7 +310,7 @@ function conflictsIn(place: Place<Writes>, type: TypeName): { conflicts?: Json }
 
 interface Change {
   readonly written: Writes;
-  readonly type: TypeName | undefined;
+  readonly type: AskedType | undefined;
   /** What the answer tells besides. */
   readonly value?: Json | undefined;
 }
@@ -316,7 +336,7 @@ async function patiently(written: Writes): Promise<Written> {
 const DOTS_MAX = 10_000;
 
 /** Synchronous: what it reads is of one moment with what it writes. */
-type Act = (place: Place<Writes>, type: TypeName | undefined, body: Body) => Change;
+type Act = (place: Place<Writes>, type: AskedType | undefined, body: Body) => Change;
 
 /** What is common to writes. */
 function change(call: Call, act: Act): Promise<Answer> {
@@ -340,7 +360,7 @@ function change(call: Call, act: Act): Promise<Answer> {
 
 /** An item that is not there may have been moved under this name before, and removed since. */
 function changeOnce({ query, headers, body }: Call, place: Place<Writes>, act: Act): Change {
-  const type = query.text<TypeName>('type');
+  const type = query.text<AskedType>('type');
   try {
     return act(place, type, body);
   } catch (error) {
@@ -351,19 +371,19 @@ function changeOnce({ query, headers, body }: Call, place: Place<Writes>, act: A
   }
 }
 
-function write(place: Place<Writes>, asked: TypeName | undefined, body: Body): Change {
+function write(place: Place<Writes>, asked: AskedType | undefined, body: Body): Change {
   const type = asked ?? 'register';
   return { type, written: put(place, type, body) };
 }
 
-function applyOperation(place: Place<Writes>, type: TypeName | undefined, body: Body): Change {
-  if (type === undefined) throw invalidRequest('say what it is: add type=counter, set or map (for lists) to the URL');
+function applyOperation(place: Place<Writes>, type: AskedType | undefined, body: Body): Change {
+  if (type === undefined) throw invalidRequest('say what it is: add type=counter, set or list to the URL');
   const written = operate(place, type, body);
   // The sum with this addition and before any later one; but told only once the addition is durable.
   return { type, written, value: type === 'counter' ? readOne(place, type) : undefined };
 }
 
-const erase = (place: Place<Writes>, type: TypeName | undefined): Change => ({ type, written: remove(place, type) });
+const erase = (place: Place<Writes>, type: AskedType | undefined): Change => ({ type, written: remove(place, type) });
 
 function watch({ store, query, headers, signal }: Call): Answer {
   // What the client saw last: a browser that reconnects by itself repeats the URL, and tells this in the header.
@@ -372,7 +392,7 @@ function watch({ store, query, headers, signal }: Call): Answer {
   return { events: watchEvents(store, query.text('prefix') ?? '', options) };
 }
 
-function notFound(address: Address, type?: TypeName): HearsayError {
+function notFound(address: Address, type?: AskedType): HearsayError {
   const place = [address.key, ...address.fields].map((part) => JSON.stringify(part)).join(' → ');
   return new HearsayError('NotFound', `there is no ${type ?? 'value'} at ${place}`);
 }
