@@ -107,10 +107,11 @@ describe('a document of another library', () => {
     expect((await at('get', 'todo')).out).toBe('{"title":"Shopping"}\n');
     expect((await at('get', 'drawing')).out).toMatch(/^\(ink document, 3 B, changed 20\d\d-.*\)\n$/);
     expect((await at('ls')).out.split('\n')).toEqual([
-      'board\tmap\t{"yjs document":"…"}',
-      'drawing\tmap\t{"ink document":"…"}',
-      'note\tmap\t{"author":"Ann","yjs document":"…"}',
-      'todo\tmap\t{"automerge document":"…"}',
+      'board\tdocument\t(yjs)',
+      'drawing\tdocument\t(ink)',
+      'note\tmap\t{"author":"Ann"}',
+      'note\tdocument\t(yjs)',
+      'todo\tdocument\t(automerge)',
       '',
     ]);
     expect((await at('watch', 'todo', '--since', 'start', '--count', '1')).out).toBe(
