@@ -4,6 +4,12 @@ import { hasColour } from './output.ts';
 /** Behind the `#`: no browser sends that to anybody, so it is in no log on the way. */
 export const inviteUrl = (app: string, code: string): string => `${app}#invite=${code}`;
 
+/** Where the node at `address` serves its web app: under the same path prefix, with a slash at the end. */
+export function appUrlOf(address: string): string {
+  const { origin, pathname } = new URL(address);
+  return `${origin.replace(/^ws/, 'http')}${pathname.replace(/(\/v1\/sync|\/)$/, '')}/`;
+}
+
 /** Light around the code, by which cameras find it. */
 const BORDER = 2;
 

@@ -120,7 +120,7 @@ describe('what waits for leaves that take nothing', () => {
     expect(member.closed).toEqual(['TooManyRequests']);
     ask(third, 50);
     // Who takes what is sent is answered, all of it.
-    for (let i = 0; i < 20; i++) first.say({ type: 'part-ack', byteCount: 65_000 });
+    for (let i = 0; i < 40; i++) first.say({ type: 'part-ack', byteCount: 65_000 });
     world.run(1_000);
     expect(first.count('fetched')).toBe(19_000);
     expect(member.closed).toEqual(['TooManyRequests']);

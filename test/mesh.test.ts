@@ -78,9 +78,9 @@ class World {
       dialFailed: (node) => this.failedNodes.push(node),
       redialCapMs: LAN,
       dialTimeoutMs: 3_000,
-      addressOf: (text) => {
+      urlsOf: (text) => {
         if (!text.startsWith('fake:')) throw new Error('no address');
-        return text;
+        return [text];
       },
       random: () => this.luck,
       timers: this.timers,
@@ -149,6 +149,47 @@ class World {
 }
 
 const member = (node: string, ...addresses: string[]) => ({ node, addresses });
+
+describe('late dials', () => {
+  const lateDialMs = 45_000;
+
+  test('a dead address delays the next one no longer, and nothing stays open', () => {
+    const world = new World({ lateDialMs });
+    world.places.set('fake:dead', 'swallows').set('fake:9', { node: '9' });
+    world.mesh.setMembers([member('9', 'fake:dead', 'fake:9')]);
+    world.timers.advance(3_010);
+    expect([world.target('9')?.state, world.open]).toEqual(['linked', 1]);
+    world.timers.advance(lateDialMs);
+    expect(world.open).toBe(0);
+  });
+
+  test('there is one per address, failures are reported on time, and stopping ends it', () => {
+    const world = new World({ lateDialMs });
+    world.places.set('fake:9', 'swallows');
+    world.mesh.setMembers([member('9', 'fake:9')]);
+    world.timers.advance(3_000);
+    expect(world.failedNodes).toEqual(['9']);
+    world.timers.advance(200_000);
+    world.mesh.stop();
+    expect([world.openMax, world.open, world.timers.size]).toEqual([2, 0, 0]);
+  });
+
+  test.each(['linked', 'forgotten'])('a connection to a node that is %s by then is closed', (state) => {
+    const answers: ((connection: Connection) => void)[] = [];
+    const dial: DialOnce = (_url, opened) => {
+      answers.push(opened);
+      return { cancel: () => {} };
+    };
+    const world = new World({ lateDialMs, dial });
+    world.mesh.setMembers([member('9', 'fake:9')]);
+    world.timers.advance(10_000);
+    if (state === 'linked') world.incoming('9');
+    else world.mesh.setMembers([]);
+    const connection = new FakeConnection(world.timers);
+    answers[0]?.(connection);
+    expect([connection.isOver, world.mesh.status().dialling]).toEqual([true, 0]);
+  });
+});
 
 describe('who dials', () => {
   test('the lesser node id dials at once, the greater only after the grace', () => {
@@ -411,7 +452,7 @@ describe('addresses', () => {
       ['ws://10.0.0.1:7717/v1/sync', 1],
       ['ws://[fd00::1]:7717/v1/sync', 1],
     ] as const) {
-      const world = new World({ addressOf: (text) => text });
+      const world = new World({ urlsOf: (text) => [text] });
       world.places.set(url, { node: SELF });
       world.mesh.join(url);
       world.timers.advance(3 * OWN_NAME_MS + LAN);
@@ -990,7 +1031,7 @@ class Cluster {
         accept: (connection, link) => this.#dialled.set(connection, link),
         redialCapMs: LAN,
         dialTimeoutMs: 3_000,
-        addressOf: (text) => text,
+        urlsOf: (text) => [text],
         random,
         timers: this.timers,
       });

@@ -840,7 +840,7 @@ describe('[seal] a stranger', () => {
     expect(vi.getTimerCount()).toBe(0);
     const dialer = new End();
     sealAsDialer(new Wire().dialer, { credentials: asMember(), self: selfOf(1) }, dialer.opened, dialer.refused);
-    vi.advanceTimersByTime(5_000);
+    vi.advanceTimersByTime(20_000);
     expect(dialer.refusal).toBe('HandshakeTimeout');
     meet();
     expect(vi.getTimerCount()).toBe(0);

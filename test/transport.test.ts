@@ -19,7 +19,7 @@ import {
   REDIAL_MIN_MS,
 } from '../src/edges/transport/redial.ts';
 import { dialWebSocket, type SyncServerOptions } from '../src/edges/transport/ws.ts';
-import { syncUrl } from '../src/edges/transport/sync-url.ts';
+import { syncUrl, syncUrls } from '../src/edges/transport/sync-url.ts';
 import { listen, type Listening, overWs, startServer } from './support/sync-server.ts';
 import { type OpenTransport, Probe, transportContract } from './transport.contract.ts';
 
@@ -77,6 +77,39 @@ async function dialFailure(url: string, handshakeTimeoutMs?: number): Promise<Er
     dialWebSocket(url, () => reject(new Error('opened')), resolve, { handshakeTimeoutMs });
   });
 }
+
+describe('bytes of an unfinished message', () => {
+  test('are reported by the listening side, and pings are not', async () => {
+    const { port, accepted } = await tracked();
+    const socket = connectTcp(port, '127.0.0.1').on('error', () => {});
+    undo.push(() => socket.destroy());
+    socket.write(upgradeRequest(OURS));
+    await once(socket, 'data');
+    const onProgress = vi.fn();
+    Object.assign(accepted[0] as object, { onProgress });
+    socket.write(Uint8Array.of(0x89, 0x80, 0, 0, 0, 0));
+    await once(socket, 'data');
+    expect(onProgress).not.toHaveBeenCalled();
+    // One of the 100 bytes of a masked binary message.
+    await new Promise((resolve) => {
+      onProgress.mockImplementation(resolve);
+      socket.write(Uint8Array.of(0x82, 0x80 + 100, 0, 0, 0, 0, 7));
+    });
+    expect(onProgress).toHaveBeenCalledOnce();
+  });
+
+  test('are reported by the dialling side', async () => {
+    const { server, url } = await tracked();
+    const connected = once(server, 'connection');
+    const onProgress = vi.fn();
+    await new Promise((resolve, reject) =>
+      dialWebSocket(url, (connection) => resolve(Object.assign(connection, { onProgress })), reject),
+    );
+    const [socket] = await connected;
+    socket.write(Uint8Array.of(0x82, 100, 7));
+    await vi.waitFor(() => expect(onProgress).toHaveBeenCalledOnce(), 20_000);
+  });
+});
 
 describe('a sync server', () => {
   test.each([
@@ -296,6 +329,16 @@ describe('dialling', () => {
     ['http://user:secret@host:1#part', 'ws://host:1/v1/sync'],
   ])('%s is dialled as %s', (text, url) => {
     expect(syncUrl(text)).toBe(url);
+  });
+
+  test.each([
+    ['http://host/kv', ['ws://host/kv/v1/sync', 'ws://host/kv']],
+    ['https://host/a/kv/?x=1', ['wss://host/a/kv/v1/sync?x=1', 'wss://host/a/kv/?x=1']],
+    ['ws://host/kv', ['ws://host/kv', 'ws://host/kv/v1/sync']],
+    ['http://host/kv/v1/sync', ['ws://host/kv/v1/sync']],
+    ['http://host', ['ws://host/v1/sync']],
+  ])('%s stands for %j', (text, urls) => {
+    expect(syncUrls(text)).toEqual(urls);
   });
 
   test.each(['', 'host:7717', 'localhost', 'ftp://host', 'http://'])('%j is no address', (text) => {

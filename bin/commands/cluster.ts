@@ -7,7 +7,7 @@ import { EXIT, Failure, usageFailure } from '../failure.ts';
 import { lagText, phiText, secondsText } from '../format.ts';
 import { isTerminal, note, oneLine, print, printJson, table } from '../output.ts';
 import { isLoopbackHost, ownCommand } from '../platform.ts';
-import { inviteUrl, qrLines } from '../qr.ts';
+import { appUrlOf, inviteUrl, qrLines } from '../qr.ts';
 import { sourceOf, type NodeOptions } from '../source.ts';
 import { tellOfWildcards } from '../wildcards.ts';
 
@@ -103,7 +103,7 @@ export async function inviteToApp({ dir, json, qr, ...options }: InviteOptions):
   const [address] = isOutside(asked) ? [asked] : outsideAddressesOf(await statusAt(options));
   if (address === undefined) throw outOfReach();
   const { json: invitation } = await connect(options).request<Invitation>('POST', '/v1/invitations', { body: {} });
-  const url = inviteUrl(`${new URL(address).origin}/`, invitation.code);
+  const url = inviteUrl(appUrlOf(address), invitation.code);
   if (json) return printJson({ ...invitation, url });
   note('For one phone, within a day:');
   await print(url);

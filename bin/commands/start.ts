@@ -17,7 +17,7 @@ import { EXIT, usageFailure } from '../failure.ts';
 import { createLogger, type LogLevel, type Logger } from '../logging.ts';
 import { isTerminal, note, oneLine, paint, print, printJson } from '../output.ts';
 import { isLoopbackHost, ownCommand, reachableHosts, stopSignals, urlOf } from '../platform.ts';
-import { inviteUrl, qrLines } from '../qr.ts';
+import { appUrlOf, inviteUrl, qrLines } from '../qr.ts';
 import { wildcardHint } from '../wildcards.ts';
 
 export interface StartOptions {
@@ -143,7 +143,7 @@ function storeOptions(options: Settings, { key, token, isFounding }: Credentials
     interests: prefix,
     listen: { host, port, tls, cors: options.cors, serve: options.serve, connectionsMax: options.connections },
     join: join.map(peerUrl),
-    addresses: address?.map((text) => new URL(peerUrl(text)).origin),
+    addresses: address?.map((text) => appUrlOf(peerUrl(text)).slice(0, -1)),
     discovery: options.lan !== true ? 'none' : options.lanPort === undefined ? 'lan' : { port: options.lanPort },
     swarm: options.swarm === true ? true : undefined,
     alone: options.alone === true || isFounding ? true : undefined,
@@ -210,7 +210,7 @@ const urlsOf = (store: Store, { host, tlsCert }: Settings): string[] =>
 /** Where people open the app: as they are told to reach the node, or else by its first address. */
 function appUrl(store: Store, options: Settings): string {
   const [address = urlsOf(store, options)[0] ?? ''] = options.address ?? [];
-  return `${new URL(peerUrl(address)).origin}/`;
+  return appUrlOf(peerUrl(address));
 }
 
 /**

@@ -2,7 +2,7 @@
  * A shopping list for a family. Every phone has the whole list, reads and writes its own copy, and waits for nobody; hearsay makes the
  * copies equal as soon as there is a way. This is the page; what is stored, and how, is in list.js.
  */
-import { open } from '/hearsay/index.js';
+import { open } from './hearsay/index.js';
 import { add, itemsOf, removeTicked, takeOne, tick, untick } from './list.js';
 import { standingOf } from './standing.js';
 
@@ -11,7 +11,7 @@ const list = element('list');
 const input = element('name');
 
 // A phone that comes by the link of an invitation is let in with it: there is nothing to do for that here.
-const store = await open({ name: 'shopping', join: [location.origin] }).catch((error) => {
+const store = await open({ name: 'shopping', join: [new URL('.', location.href).href] }).catch((error) => {
   element('standing').textContent = error.message;
   throw error;
 });

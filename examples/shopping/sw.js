@@ -10,8 +10,9 @@ const PATIENCE_MS = 2_000;
 /** Loads that began with the copy go on with it: old and new files are never mixed. */
 const fromCopy = new Set();
 
-/** `/v1/` is the store itself, which has its own copy of everything. */
-const isOfApp = ({ origin, pathname }) => origin === location.origin && !pathname.startsWith('/v1/');
+/** `v1/` is the store itself, which has its own copy of everything. */
+const API = new URL('v1/', location.href).pathname;
+const isOfApp = ({ origin, pathname }) => origin === location.origin && !pathname.startsWith(API);
 
 self.addEventListener('install', () => self.skipWaiting());
 

@@ -21,12 +21,14 @@ export function keptToken(name: string): string | undefined {
 }
 
 /** The token that the page's link brings for the store `name`; undefined: it brings none. Throws `InvitationRefused`, `TooManyTries`. */
-export async function invitedToken(name: string): Promise<string | undefined> {
+export async function invitedToken(name: string, join: readonly string[] = []): Promise<string | undefined> {
   const { location, history } = globalThis;
   const localStorage = storageOfPage();
   const [part = '', code] = INVITE.exec(location?.hash ?? '') ?? [];
   if (localStorage === undefined || code === undefined) return undefined;
-  const answer = await redeem(code, name);
+  const prefix = prefixOf(join);
+  // The path in `join` may name the WebSocket endpoint alone.
+  const answer = (await redeem(prefix, code, name)) ?? (prefix === '' ? null : await redeem('', code, name));
   // Without a network the link stays, for the next time.
   if (answer === null) return undefined;
   history.replaceState(null, '', location.href.replace(part, ''));
@@ -46,13 +48,24 @@ function storageOfPage(): Storage | undefined {
 
 type Answer = { readonly token: string } | { readonly error: { readonly code: string; readonly message: string } };
 
-async function redeem(code: string, name: string): Promise<Answer | null> {
+/** The path prefix of the node that serves the page, as `join` names it. */
+function prefixOf(join: readonly string[]): string {
+  const own = join.map((text) => new URL(text)).find(({ host }) => host === globalThis.location.host);
+  return own?.pathname.replace(/(\/v1\/sync|\/)$/, '') ?? '';
+}
+
+/** null: no node answers under that prefix. */
+async function redeem(prefix: string, code: string, name: string): Promise<Answer | null> {
   const { platform } = globalThis.navigator;
   const body = JSON.stringify({ code, name: `${name} ${platform}`.trim().slice(0, 64) });
   const headers = { 'content-type': 'application/json' };
   try {
-    const response = await fetch('/v1/invitations/redeem', { method: 'POST', headers, body });
-    return (await response.json()) as Answer;
+    const response = await fetch(`${globalThis.location.origin}${prefix}/v1/invitations/redeem`, {
+      method: 'POST',
+      headers,
+      body,
+    });
+    return prefix !== '' && response.status === 404 ? null : ((await response.json()) as Answer);
   } catch {
     return null;
   }

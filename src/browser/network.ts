@@ -7,6 +7,7 @@
 import type { Connection, DialOnce } from '../edges/transport/contract.ts';
 import { REDIAL_CAP_MS } from '../edges/transport/redial.ts';
 import { isCurrent } from '../cluster/membership.ts';
+import { LATE_DIAL_MS } from '../node/dialler.ts';
 import { Mesh, type MeshLink } from '../node/mesh.ts';
 import type { Network, NetworkOptions, PeersStatus } from '../node/network.ts';
 import type { Node } from '../node/node.ts';
@@ -46,6 +47,7 @@ export class PageNetwork implements Network {
         config.logger.warn({ ...refusal }, 'a node refuses this page, and will until that is put right'),
       redialCapMs: REDIAL_CAP_MS[config.isWan ? 'wan' : 'lan'],
       dialTimeoutMs: DIAL_TIMEOUT_MS,
+      lateDialMs: LATE_DIAL_MS,
     });
   }
 

@@ -27,7 +27,7 @@ const randomBytes = (count: number): Uint8Array => crypto.getRandomValues(new Ui
 export async function open(options: OpenOptions): Promise<Store> {
   const { name } = checkOptions(options, null);
   const { join, interests } = options;
-  const token = options.token ?? (await invitedToken(name));
+  const token = options.token ?? (await invitedToken(name, join));
   const { config } = await configured({ ...options, token });
   const own = JSON.stringify({ token, join: join?.length === 0 ? undefined : join });
   const begin: OpenStore = async (kept, { isOpen = false, given = own, ...parts }) => {

@@ -8,12 +8,16 @@
  * Who answers at an address answers for all targets that have it: they share an attempt. A URL to join is often that of a member which is
  * known from the run before. Dialled for each, that member would be connected twice, and would say twice what it says at first.
  *
- * Always true: at most one attempt at a target, and `DIALS_MAX` in all; an attempt ends, by `dialTimeoutMs` and
+ * A dial that is not done after `dialTimeoutMs` has failed as far as the round is concerned, so a dead address delays nobody. But the
+ * line may just be slow: one such *late* dial per address stays open, and becomes an attempt again if it gets an answer.
+ *
+ * Always true: at most `DIALS_MAX` late dials; at most one attempt at a target, and `DIALS_MAX` in all; an attempt ends, by `dialTimeoutMs` and
  * `HELLO_TIMEOUT_MS`; a round tries each address once, and at most `ADDRESSES_MAX`.
  */
 import { HearsayError } from '../../crdts/error.ts';
 import type { Timers } from '../edges/timers.ts';
-import type { Connection, DialOnce } from '../edges/transport/contract.ts';
+import type { Connection, Dial, DialOnce } from '../edges/transport/contract.ts';
+import { isRefusal } from '../edges/transport/redial.ts';
 import { type Attempt, IDLE, isDoubtful, type Target } from './target.ts';
 
 /** Attempts at once. More: a burst of packets that a small router drops; fewer: a large cluster comes together later. */
@@ -23,7 +27,10 @@ export const DIALS_MAX = 32;
 export const DOUBTFUL_DIALS_MAX = 24;
 
 /** From the connection to the hello; both sides send theirs at once. Longer: a port that says nothing is held on to longer. */
-export const HELLO_TIMEOUT_MS = 10_000;
+export const HELLO_TIMEOUT_MS = 15_000;
+
+/** How long a late dial stays open. DNS, TCP, TLS, the upgrade and the proof take up to six round trips: 30 s on the slowest line. */
+export const LATE_DIAL_MS = 45_000;
 
 /**
  * How old an attempt may be that another target shares. Older: its first packets may be lost, and a new attempt would get through at
@@ -35,6 +42,10 @@ export interface DiallerParts {
   readonly timers: Timers;
   readonly dial: DialOnce;
   readonly dialTimeoutMs: number;
+  /** 0: there are no late dials. */
+  readonly lateDialMs: number;
+  /** False once nobody names the target any more. */
+  readonly isKnown: (target: Target) => boolean;
   /** Whether a connection is wanted with it, and is not there. */
   readonly isDue: (target: Target) => boolean;
   /** The next address of the round; undefined when all were tried. */
@@ -54,6 +65,8 @@ export class Dialler {
   readonly #queue = new Set<Target>();
   /** The newest attempt at each address. */
   readonly #attempts = new Map<string, Attempt>();
+  /** By address. */
+  readonly #late = new Map<string, { readonly dial: Dial; readonly timer: unknown }>();
   #diallingCount = 0;
   #doubtfulCount = 0;
   #isStopped = false;
@@ -113,27 +126,71 @@ export class Dialler {
   }
 
   #dial(url: string, target: Target): void {
+    const attempt = this.#begin(url, [target]);
+    const { dial, dialTimeoutMs } = this.#parts;
+    this.#limit(attempt, dialTimeoutMs, () => {
+      this.#keepLate(attempt);
+      this.failed(attempt, `no connection after ${dialTimeoutMs} ms`);
+    });
+    attempt.dial = dial(
+      url,
+      (connection) => {
+        const current = attempt.isOver ? this.#resume(attempt) : attempt;
+        if (current === undefined) connection.close('Duplicate', 'this connection is not needed any more');
+        else this.#opened(current, connection);
+      },
+      (error) => {
+        const code = error instanceof HearsayError ? error.code : undefined;
+        if (!attempt.isOver) return this.failed(attempt, error.message, code);
+        // The failure was counted at the timeout. Only a refusal is news.
+        if (!isRefusal(code ?? '')) return this.#endLate(url);
+        const current = this.#resume(attempt);
+        if (current !== undefined) this.failed(current, error.message, code);
+      },
+    );
+  }
+
+  #begin(url: string, targets: readonly Target[]): Attempt {
     const attempt: Attempt = {
       url,
-      targets: new Set([target]),
+      targets: new Set(targets),
       beganMs: this.#timers.now(),
-      isDoubtful: isDoubtful(target),
+      isDoubtful: targets.every(isDoubtful),
       dial: undefined,
       timer: undefined,
       connection: undefined,
       isOver: false,
     };
     this.#attempts.set(url, attempt);
-    target.phase = { type: 'dialling', attempt };
+    for (const target of targets) target.phase = { type: 'dialling', attempt };
     this.#diallingCount++;
     if (attempt.isDoubtful) this.#doubtfulCount++;
-    const { dial, dialTimeoutMs } = this.#parts;
-    this.#limit(attempt, dialTimeoutMs, () => this.failed(attempt, `no connection after ${dialTimeoutMs} ms`));
-    attempt.dial = dial(
-      url,
-      (connection) => this.#opened(attempt, connection),
-      (error) => this.failed(attempt, error.message, error instanceof HearsayError ? error.code : undefined),
-    );
+    return attempt;
+  }
+
+  /** Takes the dial out of an attempt that has timed out, so that it is not cancelled with it. */
+  #keepLate(attempt: Attempt): void {
+    const { url, dial } = attempt;
+    const { lateDialMs } = this.#parts;
+    if (dial === undefined || lateDialMs === 0 || this.#late.has(url) || this.#late.size >= DIALS_MAX) return;
+    attempt.dial = undefined;
+    this.#late.set(url, { dial, timer: this.#timers.setTimeout(() => this.#endLate(url), lateDialMs) });
+  }
+
+  #endLate(url: string): void {
+    const late = this.#late.get(url);
+    this.#late.delete(url);
+    this.#timers.clearTimeout(late?.timer);
+    late?.dial.cancel();
+  }
+
+  /** A late dial has an answer. Returns a new attempt for those of its targets that still need one; undefined if none does. */
+  #resume({ url, targets }: Attempt): Attempt | undefined {
+    this.#endLate(url);
+    const due = [...targets].filter((target) => this.#parts.isKnown(target) && this.#parts.isDue(target));
+    for (const target of due) this.rest(target);
+    const idle = due.filter(({ phase }) => phase.type === 'idle');
+    return idle.length === 0 ? undefined : this.#begin(url, idle);
   }
 
   #opened(attempt: Attempt, connection: Connection): void {
@@ -199,6 +256,7 @@ export class Dialler {
   /** Dials no more. */
   stop(targets: Iterable<Target>): void {
     this.#isStopped = true;
+    for (const url of this.#late.keys()) this.#endLate(url);
     for (const target of targets) this.rest(target);
   }
 }

@@ -25,8 +25,8 @@ import { Dialler } from './dialler.ts';
 import { processTimers, type Timers } from '../edges/timers.ts';
 import type { Connection, DialOnce } from '../edges/transport/contract.ts';
 import { ended, isRefusal, kicked, opened } from '../edges/transport/redial.ts';
-import { syncUrl } from '../edges/transport/sync-url.ts';
 import type { Expected } from '../replica/meeting.ts';
+import { syncUrls } from '../edges/transport/sync-url.ts';
 import type { KnownNode } from './member-list.ts';
 import { type Attempt, isDoubtful, statusOf, type Target, type TargetStatus } from './target.ts';
 import { Targets, TARGETS_MAX } from './targets.ts';
@@ -60,10 +60,12 @@ export interface MeshOptions {
   readonly redialCapMs: number;
   /** For one attempt, until the connection stands. 3,000 is plenty on a LAN, 10,000 elsewhere. */
   readonly dialTimeoutMs: number;
+  /** How long a dial stays open after `dialTimeoutMs`, in case the line is slow. Default 0. */
+  readonly lateDialMs?: number | undefined;
   /** How long the greater node id waits for the lesser one to dial. Default 2,000. */
   readonly graceMs?: number | undefined;
-  /** The address to dial for what a source says; throws when there is none. Default `syncUrl`. */
-  readonly addressOf?: ((text: string) => string) | undefined;
+  /** The addresses to dial for what a source says; throws when there are none. Default `syncUrls`. */
+  readonly urlsOf?: ((text: string) => readonly string[]) | undefined;
   /** 0 <= random() < 1. Default `Math.random`. */
   readonly random?: (() => number) | undefined;
   readonly timers?: Timers | undefined;
@@ -105,16 +107,22 @@ interface Link extends MeshLink {
   isOver: boolean;
 }
 
+/** A URL to join: the addresses that it may stand for, and whom it leads to. */
+interface Join {
+  readonly urls: readonly string[];
+  target: Target;
+}
+
 export class Mesh {
   readonly #options: MeshOptions;
   readonly #timers: Timers;
   readonly #random: () => number;
   readonly #graceMs: number;
-  readonly #addressOf: (text: string) => string;
+  readonly #urlsOf: (text: string) => readonly string[];
   readonly #targets: Targets;
   readonly #choice: Choice;
-  /** Each URL to join, and whom it leads to. */
-  readonly #joins = new Map<string, Target>();
+  /** By each of their addresses. */
+  readonly #joins = new Map<string, Join>();
   readonly #links = new Map<string, Set<Link>>();
   readonly #dialler: Dialler;
   #refusedSightings = 0;
@@ -127,10 +135,10 @@ export class Mesh {
     this.#sightings = new RateLimit(SIGHTINGS_BURST, SIGHTINGS_PER_SECOND, this.#timers.now());
     this.#random = options.random ?? Math.random;
     this.#graceMs = options.graceMs ?? 2_000;
-    this.#addressOf = options.addressOf ?? syncUrl;
+    this.#urlsOf = options.urlsOf ?? syncUrls;
     this.#targets = new Targets({
       self: options.self,
-      addressOf: this.#addressOf,
+      urlsOf: this.#urlsOf,
       timers: this.#timers,
       isLinked: (target) => this.#isLinked(target),
       news: (target) => this.#kick(target),
@@ -151,6 +159,8 @@ export class Mesh {
       timers: this.#timers,
       dial: options.dial,
       dialTimeoutMs: options.dialTimeoutMs,
+      lateDialMs: options.lateDialMs ?? 0,
+      isKnown: (target) => this.#targets.has(target),
       isDue: (target) => this.#isDue(target),
       untried: (target) => this.#targets.untried(target),
       exhausted: (target) => this.#exhausted(target),
@@ -161,17 +171,18 @@ export class Mesh {
 
   // ---------------------------------------------------------------- whom to connect with
 
-  /** Keeps a connection with whoever answers at `url`, for ever. Throws what `addressOf` throws: `InvalidUrl`. Idempotent. */
+  /** Keeps a connection with whoever answers at `url`, for ever. Throws what `urlsOf` throws: `InvalidUrl`. Idempotent. */
   join(url: string): void {
-    const address = this.#addressOf(url);
-    if (this.#isStopped || this.#joins.has(address)) return;
+    const urls = this.#urlsOf(url).filter((each) => !this.#joins.has(each));
+    if (this.#isStopped || urls.length === 0) return;
     const target = this.#targets.add(null);
     if (target === undefined) {
       const text = `${TARGETS_MAX} nodes are kept connected already: ${url} cannot be joined too`;
       throw new HearsayError('TooManyPeers', text, { url, limit: TARGETS_MAX });
     }
-    target.book.set('join', [address]);
-    this.#joins.set(address, target);
+    target.book.set('join', urls);
+    const join = { urls, target };
+    for (const each of urls) this.#joins.set(each, join);
     this.#evaluate(target);
   }
 
@@ -425,7 +436,7 @@ export class Mesh {
     const { targets, url } = attempt;
     this.#dialler.over(attempt);
     const joined = this.#joins.get(url);
-    if (joined !== undefined && targets.has(joined) && joined.node !== node) this.#moveJoin(url, joined, node);
+    if (joined !== undefined && targets.has(joined.target) && joined.target.node !== node) this.#moveJoin(joined, node);
     this.#targets.of(node)?.book.worked(url);
     for (const target of targets) {
       if (target.node === null || target.node === node) continue;
@@ -438,14 +449,15 @@ export class Mesh {
   }
 
   /** Who answers at a URL to join has turned out to be `node`. */
-  #moveJoin(url: string, from: Target, node: string): void {
-    const rest = from.book.list('join').filter((each) => each !== url);
+  #moveJoin(join: Join, node: string): void {
+    const { urls, target: from } = join;
+    const rest = from.book.list('join').filter((each) => !urls.includes(each));
     // First, for then there is room for another.
     if (rest.length === 0) this.#targets.withdraw(from, 'join');
     else from.book.set('join', rest);
     const to = this.#targets.of(node) ?? this.#targets.add(node);
-    to?.book.set('join', [...to.book.list('join'), url]);
-    if (to !== undefined) this.#joins.set(url, to);
+    to?.book.set('join', [...to.book.list('join'), ...urls]);
+    if (to !== undefined) join.target = to;
     this.#choice.choose();
   }
 

@@ -449,6 +449,7 @@ export class Node {
       if (this.spans !== null) this.#arrivedMs = performance.now();
       if (this.#links.has(link)) this.#run(() => this.#replica.receive(link, bytes, now()));
     };
+    connection.onProgress = () => this.#run(() => this.#replica.receiving(link, now()));
     connection.onClose = (code, reason) => {
       this.#connections.delete(connection);
       this.#identified.delete(link);

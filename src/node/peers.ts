@@ -22,6 +22,7 @@ import type { joinSwarm } from '../edges/transport/hyperswarm.ts';
 import { REDIAL_CAP_MS } from '../edges/transport/redial.ts';
 import { SealListener, type SealSelf, sealAsDialer, sealedDial, unsealed } from '../edges/transport/seal.ts';
 import { dialWebSocket } from '../edges/transport/ws.ts';
+import { LATE_DIAL_MS } from './dialler.ts';
 import type { Logger } from './logger.ts';
 import { Mesh, type MeshLink } from './mesh.ts';
 import type { Listening, Network, NetworkOptions, PeersStatus } from './network.ts';
@@ -31,6 +32,10 @@ import { isCurrent } from '../cluster/membership.ts';
 
 /** ms for one attempt, until the connection stands. */
 const DIAL_TIMEOUT_MS = { lan: 3_000, wan: 10_000 } as const;
+
+/** The dialler ends a dial before this limit does. */
+const dialSocket: DialOnce = (url, opened, failed) =>
+  dialWebSocket(url, opened, failed, { handshakeTimeoutMs: DIAL_TIMEOUT_MS.wan + LATE_DIAL_MS });
 
 export class Peers implements Network {
   readonly #config: Config;
@@ -67,6 +72,7 @@ export class Peers implements Network {
       refused: (refusal) => logger.warn({ ...refusal }, 'a node refuses this one, and will until that is put right'),
       redialCapMs: REDIAL_CAP_MS[pace],
       dialTimeoutMs: DIAL_TIMEOUT_MS[pace],
+      lateDialMs: LATE_DIAL_MS,
     });
     this.#listener =
       key === null
@@ -94,13 +100,13 @@ export class Peers implements Network {
   #dial(): DialOnce {
     const { key, token } = this.#config;
     if (key === null && token === null) {
-      return (url, opened, failed) => dialWebSocket(url, (connection) => opened(unsealed(connection)), failed);
+      return (url, opened, failed) => dialSocket(url, (connection) => opened(unsealed(connection)), failed);
     }
     const credentials =
       token === null
         ? ({ kind: 'member', key: key as NonNullable<typeof key> } as const)
         : ({ kind: 'leaf', token } as const);
-    return sealedDial(dialWebSocket, { credentials, self: () => this.#self() });
+    return sealedDial(dialSocket, { credentials, self: () => this.#self() });
   }
 
   // ---------------------------------------------------------------- connections

@@ -19,8 +19,8 @@ export const TARGETS_MAX = 1_000;
 export interface TargetsParts {
   /** This node's id of now. */
   readonly self: () => string;
-  /** The address to dial for what a source says; throws when there is none. */
-  readonly addressOf: (text: string) => string;
+  /** The addresses to dial for what a source says; throws when there are none. */
+  readonly urlsOf: (text: string) => readonly string[];
   readonly timers: Timers;
   readonly isLinked: (target: Target) => boolean;
   /** An address has come for one that waits. */
@@ -138,7 +138,7 @@ export class Targets {
     const urls: string[] = [];
     for (const text of texts.slice(0, ADDRESSES_MAX)) {
       try {
-        urls.push(this.#parts.addressOf(text));
+        urls.push(...this.#parts.urlsOf(text));
       } catch {
         this.refusedAddressCount++;
       }

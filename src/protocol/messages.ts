@@ -279,7 +279,7 @@ export interface Beat {
   readonly suspects: Uint8Array;
 }
 
-/** A part of a message over `FRAME_BYTES_MAX`; the last one completes it. */
+/** A part of a message that is longer than a frame; the last one completes it. */
 export interface Part {
   readonly type: 'part';
   readonly bytes: Uint8Array;

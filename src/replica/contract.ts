@@ -162,6 +162,8 @@ export interface ReplicaCore {
   connect(link: LinkId, now: Now, isDialer?: boolean, proven?: Proven, expected?: Expected): void;
   /** One message, whole, as it was sent. Never throws, whatever the bytes. */
   receive(link: LinkId, bytes: Uint8Array, now: Now): void;
+  /** Bytes of a message that is not whole yet have arrived: a sign of life. */
+  receiving(link: LinkId, now: Now): void;
   /** The connection is gone; unknown and already closed ones are fine. */
   disconnect(link: LinkId, now: Now): void;
   /** Suspect or down: to be dialled beside its link. */

@@ -389,7 +389,7 @@ export class Replica implements ReplicaCore {
       } catch (error) {
         this.#survive(error);
       }
-      link.pump(this.#batches.durable);
+      link.pump(this.#batches.durable, now.monoMs);
       if (link.isClogged(now.monoMs)) this.#meeting.hangUp(link, 'TooSlow', 'more waits for the peer than it takes');
     }
     if (this.#core.role === 'leaf') this.#holding.advance();
@@ -468,7 +468,16 @@ export class Replica implements ReplicaCore {
   connect(id: LinkId, now: Now, isDialer = false, proven: Proven | null = null, expected?: Expected): void {
     this.#enter(now);
     const mayTell = (path: Path): boolean => this.#reach.mayTell(path);
-    const link = new Link(id, this.engine.clock, this.#effects, now.monoMs, proven, mayTell, this.#backlog);
+    const link = new Link(
+      id,
+      this.engine.clock,
+      this.#effects,
+      now.monoMs,
+      proven,
+      mayTell,
+      this.#backlog,
+      this.#core.role,
+    );
     const sender = new Sender(this.#core, link, now.monoMs, this.#memberParts?.Answers ?? null);
     const intake: Intake = {
       arriving: (records) => this.removals.settleRecords(records),
@@ -483,7 +492,7 @@ export class Replica implements ReplicaCore {
     this.#peers.set(id, { link, sender, receiver, traces: new Traces() });
     this.#links.set(id, link);
     this.#meeting.opened(link, isDialer, now, expected);
-    link.pump(this.#batches.durable);
+    link.pump(this.#batches.durable, now.monoMs);
   }
 
   disconnect(id: LinkId, now: Now): void {
@@ -535,6 +544,13 @@ export class Replica implements ReplicaCore {
     this.#verdicts.taken(peer.link, now);
     if (peer.link.info?.role === 'member') this.#requests.heard(peer.link.info.node);
     this.#advance(now);
+  }
+
+  receiving(id: LinkId, now: Now): void {
+    const link = this.#links.get(id);
+    if (link === undefined) return;
+    link.heardMs = now.monoMs;
+    this.#verdicts.heard(link, now);
   }
 
   #refuse(link: Link, error: unknown): void {
@@ -784,7 +800,7 @@ export class Replica implements ReplicaCore {
     if (this.#leaves.endExpired(link, now.wallMs)) return;
     if (now.monoMs - link.heardMs >= this.#core.pace.silenceMs)
       return this.#meeting.hangUp(link, 'Silence', 'nothing was heard of the peer for too long');
-    if (!link.isReady && now.monoMs - link.openedMs >= this.#core.pace.silenceMs) {
+    if (!link.isReady && now.monoMs >= link.readyByMs(this.#core.pace.silenceMs)) {
       return this.#meeting.hangUp(link, 'Silence', 'the peer did not get to comparing clocks');
     }
     // Not before the hello has left: a heartbeat overtakes what waits for the disk.

@@ -24,7 +24,7 @@ import type { Core } from './core.ts';
 import { isBelow } from './floors.ts';
 import { encodeClock, type Link } from './link.ts';
 import type { Outbox } from './outbox.ts';
-import { RECORDS_BYTES_MAX, sizeOf } from './sizes.ts';
+import { sizeOf } from './sizes.ts';
 
 /** Requests of one peer at a time: twice what one process may have open in all is a bug or malice. */
 const FETCHES_MAX = 20_000;
@@ -106,7 +106,7 @@ export class Answers {
         (engine.residueOf(row, path) !== null || !this.#hasAll(row, alive === null)) && this.#link.wants(path);
       const record = isNeeded ? this.#outbox.recordOf(path, row) : null;
       if (record !== null) bytes += sizeOf(record);
-      const isFull = count >= rowsMax || (bytes > RECORDS_BYTES_MAX && records.length > 0);
+      const isFull = count >= rowsMax || (bytes > this.#link.recordsBytes && records.length > 0);
       // ⚑ document-whole: what is alive of a document is told with all of it.
       if (isFull && (count === 0 || !isOneDocument(path, answer.at))) {
         isAtEnd = false;

@@ -7,8 +7,10 @@
  * carries the number of the batch it waits for. And order: what is said later never overtakes, since a message means
  * something only with all that was told before it (a record's coverage is the clock as told so far). Heartbeats and
  * acknowledgements of parts tell nothing about data, and do overtake.
+ *
+ * A message that is longer than a frame is cut into parts as it leaves. On a link with a leaf, pacer.ts sets the frame size.
  */
-import type { Effect, LinkId, Now, Role } from '../protocol/terms.ts';
+import type { Effect, LinkId, Now, PresenceWord, Role } from '../protocol/terms.ts';
 import { Reader, Writer } from '../../crdts/bytes.ts';
 import { Clock } from '../../crdts/clock.ts';
 import type { Actor } from '../../crdts/dot.ts';
@@ -19,6 +21,7 @@ import { encodeMessage } from '../protocol/codec.ts';
 import { writeIds } from '../protocol/ids.ts';
 import { FRAME_BYTES_MAX, type Message, SUSPECTS_MAX, WINDOW_BYTES_MAX } from '../protocol/messages.ts';
 import type { ClusterWord } from '../cluster/identity.ts';
+import { Pacer } from './pacer.ts';
 import { PeerClock } from './peer-clock.ts';
 
 /**
@@ -27,8 +30,12 @@ import { PeerClock } from './peer-clock.ts';
  */
 export const CLOCK_BYTES_MAX = 8 * 1024 * 1024;
 
-/** Room for the head of a part, so that it stays below `FRAME_BYTES_MAX`. */
-const PART_BYTES_MAX = FRAME_BYTES_MAX - 64;
+/** Room for the head of a part, so that it fits into a frame. */
+const PART_HEAD_BYTES = 64;
+/** Authors whose newest presence waits for a slow line. That of further ones is dropped; they repeat it. */
+const HELD_PRESENCE_MAX = 256;
+/** Each byte received extends the time for comparing clocks by this much: 8 kbit/s is enough for a clock of any size. */
+const COMPARING_MS_PER_BYTE = 1;
 /** An acknowledgement is never sent in parts: of my clock it tells so many intervals, of 25 bytes at worst. More go before it. */
 const ACK_INTERVALS_MAX = 2_000;
 
@@ -61,10 +68,9 @@ interface Queued {
   readonly ack: Acknowledgement | null;
   /** Waits until this batch is durable. */
   readonly batch: number;
-  /** The number of the last message that has left whole when this has. */
   readonly number: number;
-  /** A part of a larger message: waits for room in the window as well. */
-  readonly isPart: boolean;
+  /** The peer will acknowledge it. */
+  readonly isData: boolean;
 }
 
 /** Several in a row that wait for the same batch become one. */
@@ -149,18 +155,24 @@ export class Link {
   /** Sizes of the parts that are under way, in order, and of all together. */
   readonly #parts: number[] = [];
   #partBytes = 0;
+  /** How much of the first message in the queue has left as parts. */
+  #cutBytes = 0;
+  readonly #role: Role;
+  /** null between members, and before the peer's hello. */
+  #pacer: Pacer | null = null;
+  readonly #heldPresence = new Map<string, PresenceWord>();
   /** When the window of parts was last seen to move. */
   #movedMs: number;
   #arrivedCount = 0;
   #movedCount = 0;
   readonly #backlog: Backlog = { queued: 0, asked: 0 };
-  /** Of what is queued, messages that are no parts. */
+  /** Of what is queued, messages of at most `FRAME_BYTES_MAX`. */
   #queueBytes = 0;
   readonly #all: Backlog;
   readonly #effects: Effect[];
   readonly #mayTell: (path: string) => boolean;
 
-  /** `mayTell`: of which paths this side may send records. `all`: the backlog of all links, this one included. */
+  /** `mayTell`: of which paths this side may send records. `all`: the backlog of all links, this one included. `role`: of this side. */
   constructor(
     id: LinkId,
     mine: Clock,
@@ -169,7 +181,9 @@ export class Link {
     proven: Proven | null,
     mayTell: (path: string) => boolean,
     all: Backlog,
+    role: Role,
   ) {
+    this.#role = role;
     this.id = id;
     this.proven = proven;
     this.#mayTell = mayTell;
@@ -200,6 +214,30 @@ export class Link {
     return this.state === 'ready' && this.isAsked;
   }
 
+  /** When the link is closed unless it is ready. Only the time for the hello is fixed: a large clock takes long on a slow line. */
+  readyByMs(silenceMs: number): number {
+    return this.openedMs + silenceMs + (this.state === 'hello' ? 0 : COMPARING_MS_PER_BYTE * this.bytesReceived);
+  }
+
+  /** Bytes of data that may be in flight, and as many again of parts. */
+  get windowBytes(): number {
+    return this.#pacer?.windowBytes ?? WINDOW_BYTES_MAX;
+  }
+
+  /** Whether `bytes` more may leave. The last frame may exceed a paced window: a window that is never filled would never grow. */
+  fitsWindow(flightBytes: number, bytes: number): boolean {
+    return flightBytes < this.windowBytes && flightBytes + bytes <= WINDOW_BYTES_MAX;
+  }
+
+  get frameBytes(): number {
+    return this.#pacer?.frameBytes ?? FRAME_BYTES_MAX;
+  }
+
+  /** The most that the records of one frame take, unless it is a single record. The rest is for the clock sent with them. */
+  get recordsBytes(): number {
+    return this.frameBytes - (this.frameBytes >> 4);
+  }
+
   /** Whether a record of that path may go to the peer. */
   wants(path: string): boolean {
     return this.#mayTell(path) && this.isHeldThere(path) && (this.rights?.mayRead(path) ?? true);
@@ -226,19 +264,11 @@ export class Link {
     return asked.length > 0 ? asked : [{ start, end: start }];
   }
 
-  /** Queues a message that may leave once `batch` is durable. */
-  say(message: Message, batch: number): Said {
+  /** Queues a message that may leave once `batch` is durable. `isData`: the peer will acknowledge it. */
+  say(message: Message, batch: number, isData = false): Said {
     const number = ++this.#said;
     const bytes = encodeMessage(message, number);
-    if (bytes.length <= FRAME_BYTES_MAX) {
-      this.#enqueue({ bytes, ack: null, batch, number, isPart: false });
-      return { number, bytes: bytes.length };
-    }
-    for (let at = 0; at < bytes.length; at += PART_BYTES_MAX) {
-      const isLast = at + PART_BYTES_MAX >= bytes.length;
-      const part = encodeMessage({ type: 'part', bytes: bytes.subarray(at, at + PART_BYTES_MAX), isLast });
-      this.#enqueue({ bytes: part, ack: null, batch, number: isLast ? number : number - 1, isPart: true });
-    }
+    this.#enqueue({ bytes, ack: null, batch, number, isData });
     return { number, bytes: bytes.length };
   }
 
@@ -263,7 +293,7 @@ export class Link {
       const number = ++this.#said;
       const { taken } = this;
       const acknowledgement = { number, taken, shard, upTo, told: this.untold.clone(), refused };
-      this.#enqueue({ bytes: null, ack: acknowledgement, batch, number, isPart: false });
+      this.#enqueue({ bytes: null, ack: acknowledgement, batch, number, isData: false });
     }
     this.untold.clear();
   }
@@ -278,10 +308,11 @@ export class Link {
     this.#weigh(queued, 1);
   }
 
-  #weigh({ bytes, isPart }: Queued, sign: 1 | -1): void {
-    const change = sign * ((bytes?.length ?? 0) + WAITING_BYTES);
+  #weigh({ bytes }: Queued, sign: 1 | -1): void {
+    const length = bytes?.length ?? 0;
+    const change = sign * (length + WAITING_BYTES);
     this.#change('queued', change);
-    if (!isPart) this.#queueBytes += change;
+    if (length <= FRAME_BYTES_MAX) this.#queueBytes += change;
   }
 
   /** The peer has asked something that takes `bytes` until it is answered. */
@@ -332,28 +363,67 @@ export class Link {
     if (this.state !== 'closed') this.#send(encodeMessage(message));
   }
 
+  /** Sends presence past the queue. While the line is busy, only the newest word of each `author` is kept. */
+  sayPresence(author: string, word: PresenceWord, nowMs: number): void {
+    const held = this.#heldPresence;
+    if (held.size < HELD_PRESENCE_MAX || held.has(author)) held.set(author, word);
+    this.#pumpPresence(nowMs);
+  }
+
+  #pumpPresence(nowMs: number): void {
+    const pacer = this.#pacer;
+    for (const [author, word] of this.#heldPresence) {
+      if (pacer !== null && pacer.presenceLoad >= 1) return;
+      this.#heldPresence.delete(author);
+      const bytes = encodeMessage({ ...word, type: 'presence' });
+      pacer?.sentPresence(bytes.length);
+      // Every peer confirms a part, so a message in one part frees the allowance. Inside another message, its next part does that.
+      if (pacer !== null && pacer.presenceLoad >= 0.5 && this.#cutBytes === 0) this.#sendPart(bytes, true, nowMs);
+      else this.#send(bytes);
+    }
+  }
+
   /** Lets go what may go, now that all batches up to `durable` are on disk. */
-  pump(durable: number): void {
+  pump(durable: number, nowMs: number): void {
+    // Not before the peer's hello: it would confirm a part of this side's hello before its own has left.
+    if (this.info !== null && (this.#role === 'leaf' || this.info.role === 'leaf')) this.#pacer ??= new Pacer();
+    if (this.#heldPresence.size > 0) this.#pumpPresence(nowMs);
     let sent = 0;
-    for (const { bytes, ack, batch, number, isPart } of this.#queue) {
+    for (const { bytes, ack, batch, number, isData } of this.#queue) {
       if (batch > durable) break;
       if (bytes === null) {
         if (ack !== null) {
           this.#acknowledged = ack.taken;
           this.#send(encodeMessage({ ...ack, type: 'ack', told: encodeClock(ack.told) }, ack.number));
         }
-      } else {
-        if (isPart && this.#partBytes > 0 && this.#partBytes + bytes.length > WINDOW_BYTES_MAX) break;
-        if (isPart) {
-          this.#parts.push(bytes.length);
-          this.#partBytes += bytes.length;
-        }
+      } else if (this.#cutBytes === 0 && bytes.length <= this.frameBytes) {
+        if (isData) this.#pacer?.sent(number, bytes.length, nowMs);
         this.#send(bytes);
-      }
+      } else if (!this.#sendInParts(bytes, nowMs)) break;
       sent++;
       this.#sent = number;
     }
     if (sent > 0) for (const queued of this.#queue.splice(0, sent)) this.#weigh(queued, -1);
+  }
+
+  /** Sends further parts of the first message in the queue, as far as the window allows. True when the last one has left. */
+  #sendInParts(bytes: Uint8Array, nowMs: number): boolean {
+    while (this.#cutBytes < bytes.length) {
+      const part = bytes.subarray(this.#cutBytes, this.#cutBytes + this.frameBytes - PART_HEAD_BYTES);
+      if (!this.fitsWindow(this.#partBytes, part.length + PART_HEAD_BYTES)) return false;
+      this.#cutBytes += part.length;
+      this.#sendPart(part, this.#cutBytes === bytes.length, nowMs);
+    }
+    this.#cutBytes = 0;
+    return true;
+  }
+
+  #sendPart(bytes: Uint8Array, isLast: boolean, nowMs: number): void {
+    const frame = encodeMessage({ type: 'part', bytes, isLast });
+    this.#parts.push(frame.length);
+    this.#partBytes += frame.length;
+    this.#pacer?.sent(0, frame.length, nowMs);
+    this.#send(frame);
   }
 
   /**
@@ -363,6 +433,12 @@ export class Link {
   partArrived(): void {
     this.#partBytes -= this.#parts.shift() ?? 0;
     this.#arrivedCount++;
+    this.#pacer?.partArrived(this.heardMs);
+  }
+
+  /** The peer has just confirmed all messages up to that number. */
+  arrived(upTo: number): void {
+    this.#pacer?.arrived(upTo, this.heardMs);
   }
 
   /** A heartbeat: overtakes what waits, and tells how much was sent before it. */

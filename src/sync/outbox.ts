@@ -65,7 +65,8 @@ export class Outbox {
   }
 
   get hasRoom(): boolean {
-    if (this.#bytes + FRAME_BYTES_MAX > WINDOW_BYTES_MAX || !this.#link.hasRoom) return false;
+    const link = this.#link;
+    if (!link.fitsWindow(this.#bytes, link.frameBytes) || !link.hasRoom) return false;
     const heldMax = Math.min(HELD_BYTES_MAX, BACKLOG_BYTES_MAX / this.#core.links.size);
     return this.#heldBytes + FRAME_BYTES_MAX <= Math.max(WINDOW_BYTES_MAX, heldMax);
   }
@@ -160,7 +161,7 @@ export class Outbox {
   }
 
   #say(message: Message, dots: Clock, isPush: boolean, target: Clock | null): void {
-    const said = this.#link.say(message, this.#core.batch());
+    const said = this.#link.say(message, this.#core.batch(), true);
     // Of a message in parts, the parts have a window of their own.
     const bytes = Math.min(said.bytes, FRAME_BYTES_MAX);
     this.#bytes += bytes;
@@ -170,8 +171,10 @@ export class Outbox {
 
   /** All up to that number has been taken in there, and is not durable yet. */
   arrived(upTo: number): void {
+    this.#link.arrived(upTo);
     for (const message of this.#flight) {
-      if (message.number > upTo) break;
+      // Until it is acknowledged, the next edit of a document would carry all of it again (document-whole): minutes on a slow line.
+      if (message.number > upTo || message.bytes > this.#link.windowBytes) break;
       this.#land(message);
     }
   }
@@ -187,6 +190,7 @@ export class Outbox {
    */
   acknowledged(upTo: number, isRefused: boolean): readonly Readonly<InFlight>[] {
     this.#acked = upTo;
+    this.#link.arrived(upTo);
     let count = 0;
     for (const message of this.#flight) {
       if (message.number > upTo) break;

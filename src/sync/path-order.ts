@@ -11,7 +11,7 @@ import { type Clock, dotCountOf } from '../../crdts/clock.ts';
 import type { Engine } from '../../crdts/engine.ts';
 import { endOfPrefix, type Path } from '../../crdts/path.ts';
 import type { Row, SentRecord } from '../../crdts/record.ts';
-import { RECORDS_BYTES_MAX, sizeOf } from './sizes.ts';
+import { sizeOf } from './sizes.ts';
 
 /** So many records are counted to find out whether there are few: some 5 ms. Their names go into one message. */
 const FEW_ROWS = 4_096;
@@ -63,7 +63,12 @@ export class PathOrder {
   }
 
   /** The next records for one frame that hold dots of `wanted`, as `recordOf` makes them; null: none is to be sent. `isOver`: those were all. */
-  frame(looksMax: number, wanted: Clock, recordOf: (path: Path, row: Row) => SentRecord | null): Frame {
+  frame(
+    looksMax: number,
+    bytesMax: number,
+    wanted: Clock,
+    recordOf: (path: Path, row: Row) => SentRecord | null,
+  ): Frame {
     const records: SentRecord[] = [];
     let bytes = 0;
     for (let lookCount = 0; lookCount < looksMax; ) {
@@ -73,7 +78,7 @@ export class PathOrder {
         const record = row.entries.some(({ actor, n }) => wanted.has(actor, n)) ? recordOf(path, row) : null;
         if (record === null) continue;
         bytes += sizeOf(record);
-        if (bytes > RECORDS_BYTES_MAX && records.length > 0) {
+        if (bytes > bytesMax && records.length > 0) {
           this.#back(path);
           return { records, lookCount, isOver: false };
         }

@@ -59,10 +59,11 @@ export class Presence {
 
   #tell(word: PresenceWord, source: Link | null, { monoMs }: Now): void {
     const path: Path = toByteString(word.path);
+    const author = toByteString(word.author) + path;
     const silentMs = SILENT_BEATS * 1_000 * this.#core.detector.heartbeatS;
     for (const link of this.#core.links.values())
       if (link !== source && link.isReady && link.hasRoom && monoMs - link.heardMs < silentMs && link.wants(path))
-        link.sayNow({ type: 'presence', ...word });
+        link.sayPresence(author, word, monoMs);
   }
 
   #isNew({ path, author, number }: PresenceWord, { monoMs }: Now): boolean {

@@ -28,7 +28,7 @@ import { encodeClock, type Link } from './link.ts';
 import type { Outbox } from './outbox.ts';
 import type { PathOrder } from './path-order.ts';
 import type { Relays } from './relays.ts';
-import { RECORDS_BYTES_MAX, sizeOf } from './sizes.ts';
+import { sizeOf } from './sizes.ts';
 
 /** Dots read from the index at a time, at most. */
 const WALK_DOTS = 512;
@@ -252,7 +252,7 @@ export class Round {
     const records: SentRecord[] = [];
     const visited = new Set<Path>();
     let bytes = 0;
-    while (!remaining.isEmpty && bytes < RECORDS_BYTES_MAX && this.#looksLeft > 0) {
+    while (!remaining.isEmpty && bytes < this.#link.recordsBytes && this.#looksLeft > 0) {
       const found = engine.walk(remaining, this.#walkDots);
       this.#looksLeft -= found.length;
       for (const { actor, n, path } of found) {
@@ -261,7 +261,7 @@ export class Round {
           if (role === 'leaf' && !path.startsWith(SYSTEM) && identity.isOwn(actor)) this.#hasWithheld = true;
           continue;
         }
-        if (bytes >= RECORDS_BYTES_MAX) {
+        if (bytes >= this.#link.recordsBytes) {
           // Not sent with this frame: it is ahead of the walk again.
           remaining.add(actor, n);
           continue;
@@ -275,7 +275,7 @@ export class Round {
         }
         const record = this.#outbox.recordOf(path, row);
         bytes += sizeOf(record);
-        if (bytes > RECORDS_BYTES_MAX && records.length > 0) {
+        if (bytes > this.#link.recordsBytes && records.length > 0) {
           remaining.add(actor, n);
           continue;
         }
@@ -288,14 +288,15 @@ export class Round {
         }
       }
     }
-    const isFull = bytes >= RECORDS_BYTES_MAX;
+    const isFull = bytes >= this.#link.recordsBytes;
     this.#walkDots = isFull ? Math.min(visited.size + 1, WALK_DOTS) : WALK_DOTS;
     if (records.length > 0) this.#outbox.sendRecords(records, now.monoMs);
   }
 
   /** As `#walkSome`, in the order of paths. What is left of `remaining` in the end is held nowhere that the peer may look. */
   #readSome(paths: PathOrder, remaining: Clock, now: Now): void {
-    const { records, lookCount, isOver } = paths.frame(this.#looksLeft, remaining, (path, row) => {
+    const { recordsBytes } = this.#link;
+    const { records, lookCount, isOver } = paths.frame(this.#looksLeft, recordsBytes, remaining, (path, row) => {
       // ⚑ skip-known
       const isKnown = !this.#changed.has(path) && row.entries.every((entry) => this.#outbox.willHave(entry));
       return isKnown || !this.#link.wants(path) ? null : this.#outbox.recordOf(path, row);
@@ -316,7 +317,7 @@ export class Round {
       const row = this.#core.engine.read(path);
       const record = this.#outbox.recordOf(path, row);
       bytes += sizeOf(record);
-      if (bytes > RECORDS_BYTES_MAX && records.length > 0) break;
+      if (bytes > this.#link.recordsBytes && records.length > 0) break;
       if (row.entries.length === 0) this.#core.count('round: empty record sent');
       records.push(record);
     }

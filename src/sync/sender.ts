@@ -19,7 +19,7 @@ import type { Link } from './link.ts';
 import { Outbox } from './outbox.ts';
 import { Relays } from './relays.ts';
 import { beginRound, type Round } from './round.ts';
-import { RECORDS_BYTES_MAX, sizeOf } from './sizes.ts';
+import { sizeOf } from './sizes.ts';
 
 /** Paths waiting for a push. More are left to the next round, which finds them by their dots. */
 const PENDING_PATHS_MAX = 10_000;
@@ -126,7 +126,7 @@ export class Sender {
       if (row.entries.some((entry) => !this.#outbox.willHave(entry))) {
         const record = this.#outbox.recordOf(path, row);
         bytes += sizeOf(record);
-        if (bytes > RECORDS_BYTES_MAX && records.length > 0) break;
+        if (bytes > this.#link.recordsBytes && records.length > 0) break;
         records.push(record);
       }
       this.#pending.delete(path);

@@ -1,9 +1,6 @@
 /** How much goes into a frame of records. */
 import type { SentRecord } from '../../crdts/record.ts';
-import { FRAME_BYTES_MAX } from '../protocol/messages.ts';
 
-/** The records of a frame are together no longer than this, unless it is one alone; what remains is for the clock told with them. */
-export const RECORDS_BYTES_MAX = FRAME_BYTES_MAX - 4 * 1024;
 /** What a dot costs on the wire beside its payload, at most; for estimates. */
 const ENTRY_BYTES = 32;
 

@@ -41,8 +41,8 @@ export interface Listening {
   readonly port: number;
 }
 
-/** ms for the handshake of TLS, before there is a request that other limits could apply to. */
-const TLS_HANDSHAKE_MS = 10_000;
+/** ms for the handshake of TLS, before there is a request that other limits could apply to. TLS 1.2 takes two round trips, of up to 5 s. */
+const TLS_HANDSHAKE_MS = 20_000;
 
 /** A server with the API mounted, not listening yet; with a certificate it speaks https and nothing else. */
 export function createHttpServer(api: Api, certificate?: Certificate, silentMax = SILENT_MAX): Server {

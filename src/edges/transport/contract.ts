@@ -51,6 +51,8 @@ export interface Connection {
    * may not be changed.
    */
   onMessage: (bytes: Uint8Array) => void;
+  /** Called when bytes have arrived that complete no message yet. A page's WebSocket cannot tell, and never calls it. */
+  onProgress?: (() => void) | undefined;
   /**
    * Called once, when the connection has ended, whoever ended it; never inside a call of `send` or `close`. `code` is what
    * the other end (or this one) gave to `close`, or a `CloseCode`.

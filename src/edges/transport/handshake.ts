@@ -5,8 +5,8 @@
 import { HearsayError } from '../../../crdts/error.ts';
 import type { Connection } from './contract.ts';
 
-/** ms from the open connection to the end of the handshake, which is two trips and a millisecond of work. */
-const HANDSHAKE_TIMEOUT_MS = 5_000;
+/** ms from the open connection to the end of the handshake: two round trips of 5 s, and as much again. Arriving bytes do not extend it. */
+const HANDSHAKE_TIMEOUT_MS = 20_000;
 
 /** One message after the other, for a limited time, to one end: `finish`, `refuse` or `abandon`. */
 export class Handshake {

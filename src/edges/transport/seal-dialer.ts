@@ -51,7 +51,7 @@ export interface SealDialOptions {
   readonly primitives: Primitives;
   readonly credentials: Credentials;
   readonly self: () => SealSelf;
-  /** Default 5,000. */
+  /** Default 20,000. */
   readonly handshakeTimeoutMs?: number | undefined;
 }
 

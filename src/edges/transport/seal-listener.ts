@@ -57,7 +57,7 @@ export interface SealListenerOptions {
   readonly refused: (error: HearsayError) => void;
   /** Default 64. */
   readonly halfOpenMax?: number | undefined;
-  /** Default 5,000. */
+  /** Default 20,000. */
   readonly handshakeTimeoutMs?: number | undefined;
 }
 

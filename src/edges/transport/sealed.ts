@@ -1,7 +1,7 @@
 /**
  * A connection whose handshake (seal.ts) is over: frames under seal, both ways.
  *
- * What is sent in one turn of JavaScript shares a frame, each message after its length: to seal and to open a frame costs
+ * What is sent in one turn of JavaScript shares a frame of up to 4 KiB, each message after its length: to seal and to open a frame costs
  * 7 µs, whatever is in it. Nothing waits for that any longer than for the sender's own code to return.
  *
  * The end of a sealed connection is said in a last frame under seal; an end without one is `Lost`, whatever the transport's
@@ -14,6 +14,9 @@ import type { Keys, Opener, Sealer } from './noise.ts';
 
 /** What a frame can hold besides its tag. */
 const CONTENT_BYTES_MAX = MESSAGE_BYTES_MAX - TAG_BYTES;
+
+/** Messages share a frame up to this size. The peer sees none of them until all have arrived: 2 s at 16 kbit/s. */
+const SHARED_BYTES_MAX = 4 * 1024;
 
 /** The largest message of a sealed connection: alone in a frame, after its length. */
 export const SEALED_MESSAGE_BYTES_MAX = CONTENT_BYTES_MAX - 3;
@@ -46,6 +49,7 @@ export class Sealed implements SealedConnection {
   /** What `onClose` will be told; undefined while nobody has ended the connection under seal. */
   #end: End | undefined;
   onMessage: (bytes: Uint8Array) => void = () => {};
+  onProgress: (() => void) | undefined;
   onClose: (code: string, reason: string) => void = () => {};
 
   constructor(inner: Connection, { sealer, opener }: Keys, proven: Proven) {
@@ -55,6 +59,7 @@ export class Sealed implements SealedConnection {
     this.#sealer = sealer;
     this.#opener = opener;
     inner.onMessage = (bytes) => this.#received(bytes);
+    inner.onProgress = () => this.onProgress?.();
     inner.onClose = (code, reason) => {
       this.#end ??= endWithoutSeal(code, reason);
       this.onClose(this.#end.code, this.#end.reason);
@@ -69,7 +74,7 @@ export class Sealed implements SealedConnection {
     if (this.#end !== undefined) return;
     if (bytes.length > SEALED_MESSAGE_BYTES_MAX) throw messageTooLong(bytes, SEALED_MESSAGE_BYTES_MAX);
     const length = encodeLength(bytes.length);
-    if (this.#waitingBytes + length.length + bytes.length > CONTENT_BYTES_MAX) this.#flush();
+    if (this.#waitingBytes + length.length + bytes.length > SHARED_BYTES_MAX) this.#flush();
     if (this.#waiting.length === 0) queueMicrotask(() => this.#flush());
     this.#waiting.push(length, bytes);
     this.#waitingBytes += length.length + bytes.length;

@@ -17,12 +17,14 @@ class Unsealed implements Connection {
   #isFirst = true;
   #isRefused = false;
   onMessage: (bytes: Uint8Array) => void = () => {};
+  onProgress: (() => void) | undefined;
   onClose: (code: string, reason: string) => void = () => {};
 
   constructor(inner: Connection) {
     this.#inner = inner;
     this.remote = inner.remote;
     inner.onMessage = (bytes) => this.#received(bytes);
+    inner.onProgress = () => this.onProgress?.();
     inner.onClose = (code, reason) => {
       if (this.#isRefused) this.onClose('KeyRequired', TEXTS.KeyRequired);
       else this.onClose(code, reason);

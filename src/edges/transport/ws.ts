@@ -84,6 +84,9 @@ const SOCKET_OPTIONS = {
 
 const CLIENT_OPTIONS: ClientOptions = SOCKET_OPTIONS;
 
+/** Node gives each address of a name 250 ms before it tries the next. Where that was too short, each gets a long round trip. */
+const SLOW_OPTIONS = { ...CLIENT_OPTIONS, autoSelectFamilyAttemptTimeout: 7_000 };
+
 /**
  * Takes connections on `server`, at `SYNC_PATH`. It becomes the one place for upgrades on that server, and answers
  * requests that are none. Listening, and closing the server, remain the caller's.
@@ -142,7 +145,7 @@ export function attachSyncServer(server: Server, options: SyncServerOptions): Sy
     if (sockets.clients.size >= connectionsMax)
       return refuse('tooMany', '503 Service Unavailable', 'Refused', 'too many connections');
     sockets.handleUpgrade(request, socket, head, (webSocket) => {
-      accept(new WsConnection(webSocket, addressOf(request), bufferBytesMax, () => count('badMessage')));
+      accept(new WsConnection(webSocket, socket, addressOf(request), bufferBytesMax, () => count('badMessage')));
     });
   };
   const clientError = (_error: Error, socket: Duplex & { bytesWritten?: number }): void => {
@@ -196,7 +199,6 @@ export function dialWebSocket(
   { handshakeTimeoutMs = 10_000, bufferBytesMax = BUFFER_BYTES_MAX, ca }: DialOptions = {},
 ): Dial {
   let isOver = false;
-  const webSocket = new WebSocket(url, SUBPROTOCOL, ca === undefined ? CLIENT_OPTIONS : { ...CLIENT_OPTIONS, ca });
   const fail = (cause: Error): void => {
     if (isOver) return;
     isOver = true;
@@ -205,18 +207,28 @@ export function dialWebSocket(
       new HearsayError('DialFailed', `${url} cannot be reached: ${reasonOf(cause) ?? textOf(cause)}`, { url }, cause),
     );
   };
+  const connect = (options: ClientOptions): WebSocket => {
+    const socket = new WebSocket(url, SUBPROTOCOL, ca === undefined ? options : { ...options, ca });
+    socket.on('error', (error) => {
+      if (isOver || options === SLOW_OPTIONS || !hasTimedOutAddress(error)) fail(error);
+      else webSocket = connect(SLOW_OPTIONS);
+    });
+    socket.once('upgrade', ({ socket: stream }) =>
+      socket.once('open', () => {
+        if (isOver) return;
+        isOver = true;
+        clearTimeout(timer);
+        opened(new WsConnection(socket, stream, new URL(url).host, bufferBytesMax, () => {}));
+      }),
+    );
+    return socket;
+  };
+  let webSocket = connect(CLIENT_OPTIONS);
   // Over all of it: the timeout of ws begins anew with every byte that arrives.
   const timer = setTimeout(() => {
     fail(new Error(`no connection after ${handshakeTimeoutMs} ms`));
     webSocket.terminate();
   }, handshakeTimeoutMs);
-  webSocket.on('error', fail);
-  webSocket.once('open', () => {
-    if (isOver) return;
-    isOver = true;
-    clearTimeout(timer);
-    opened(new WsConnection(webSocket, new URL(url).host, bufferBytesMax, () => {}));
-  });
   return {
     cancel() {
       if (isOver) return;
@@ -235,14 +247,23 @@ class WsConnection implements Connection {
   /** What `onClose` will be told; undefined while nobody has ended the connection. */
   #end: { readonly code: string; readonly reason: string } | undefined;
   onMessage: (bytes: Uint8Array) => void = () => {};
+  onProgress: (() => void) | undefined;
   onClose: (code: string, reason: string) => void = () => {};
 
-  constructor(socket: WebSocket, remote: string, bufferBytesMax: number, countBadMessage: () => void) {
+  /** `stream`: what `socket` reads from. */
+  constructor(socket: WebSocket, stream: Duplex, remote: string, bufferBytesMax: number, countBadMessage: () => void) {
     this.remote = remote;
     this.#socket = socket;
     this.#bufferBytesMax = bufferBytesMax;
     this.#countBadMessage = countBadMessage;
     socket.on('message', (data, isBinary) => this.#received(data as Buffer, isBinary));
+    // The listener of ws runs first. Pings do not count: a proxy may send them for a peer that is gone.
+    let hasCompleted = false;
+    for (const event of ['message', 'ping', 'pong']) socket.on(event, () => (hasCompleted = true));
+    stream.on('data', () => {
+      if (!hasCompleted && this.#end === undefined) this.onProgress?.();
+      hasCompleted = false;
+    });
     socket.on('error', (error) => this.#erred(error));
     socket.on('close', (status, text) => {
       const { code, reason } = this.#end ?? endOf(status, text.toString());
@@ -298,6 +319,9 @@ function addressOf({ socket: { remoteAddress, remotePort } }: IncomingMessage): 
   if (remoteAddress === undefined) return 'gone already';
   return remoteAddress.includes(':') ? `[${remoteAddress}]:${remotePort}` : `${remoteAddress}:${remotePort}`;
 }
+
+const hasTimedOutAddress = (error: Error): boolean =>
+  error instanceof AggregateError && error.errors.some(({ code }) => code === 'ETIMEDOUT');
 
 /** Connecting to a name with several addresses ends in an error without a text of its own. */
 function textOf(error: Error): string {
