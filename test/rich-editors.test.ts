@@ -5,8 +5,9 @@ import { describe, expect, test } from 'vitest';
 import type { HearsayProvider } from '../src/documents/yjs.ts';
 import { generateKey, open } from '../src/index.ts';
 import { findBrowser, openTab, Profile, serveSite, type Tab } from './support/browser.ts';
+import { isThorough } from './support/effort.ts';
 import { eventually } from './support/eventually.ts';
-import { startProxy } from './support/proxy.ts';
+import { type Line, startProxy } from './support/proxy.ts';
 import { afterEachTidy, later } from './support/stores.ts';
 
 afterEachTidy();
@@ -19,7 +20,7 @@ declare const provider: HearsayProvider;
 
 const command = findBrowser();
 
-async function start(page: string) {
+async function start(page: string, line?: Line) {
   const { outputFiles } = await build({
     absWorkingDir: fileURLToPath(new URL('..', import.meta.url)),
     entryPoints: [`test/support/${page}`],
@@ -32,7 +33,7 @@ async function start(page: string) {
   });
   const site = await serveSite(undefined, outputFiles[0]?.text);
   later(site.close);
-  const cable = await startProxy(0);
+  const cable = await startProxy(0, line);
   later(() => cable.close());
   const listen = { port: 0, cors: [site.origin] };
   const node = await open({ storage: 'memory', key: generateKey(), alone: true, listen, addresses: [cable.url] });
@@ -62,19 +63,27 @@ const shows = (tab: Tab, expected: RegExp): Promise<void> =>
   eventually(async () => expect(await tab.evaluate(() => text())).toMatch(expected));
 
 describe.skipIf(command === undefined)('two browsers write one document', () => {
-  test('in TipTap: both seed it offline, and see one template, both edits and a caret', async () => {
-    const { ann, bob, cable, openEditor } = await start('tiptap-page.ts');
-    cable.cut();
-    await Promise.all([openEditor(ann, 'Ann'), openEditor(bob, 'Bob')]);
-    await Promise.all([typeIn(ann, ' tea'), typeIn(bob, ' milk')]);
-    cable.mend();
-    for (const tab of [ann, bob]) await shows(tab, /^Agenda: (tea milk|milk tea)$/);
-    await typeIn(ann, '!');
-    await shows(bob, /!$/);
-    await eventually(async () => {
-      expect(await bob.evaluate(() => document.querySelector('.collaboration-carets__label')?.textContent)).toBe('Ann');
-    });
-  });
+  const lines: [string, Line | undefined][] = [['a fast line', undefined]];
+  if (isThorough) lines.push(['16 kbit/s with round trips of 5 s', { bytesPerS: 2_000, delayMs: 2_500 }]);
+
+  test.each(lines)(
+    'in TipTap over %s: both seed it offline, and see one template, both edits and a caret',
+    async (_, line) => {
+      const { ann, bob, cable, openEditor } = await start('tiptap-page.ts', line);
+      cable.cut();
+      await Promise.all([openEditor(ann, 'Ann'), openEditor(bob, 'Bob')]);
+      await Promise.all([typeIn(ann, ' tea'), typeIn(bob, ' milk')]);
+      cable.mend();
+      for (const tab of [ann, bob]) await shows(tab, /^Agenda: (tea milk|milk tea)$/);
+      await typeIn(ann, '!');
+      await shows(bob, /!$/);
+      await eventually(async () => {
+        expect(await bob.evaluate(() => document.querySelector('.collaboration-carets__label')?.textContent)).toBe(
+          'Ann',
+        );
+      });
+    },
+  );
 
   test('in Lexical: only the first visitor fills it, and it is rendered offline after a reload', async () => {
     const { ann, bob, cable, openEditor } = await start('lexical-page.ts');

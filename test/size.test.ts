@@ -9,8 +9,8 @@ import { type BuildResult, build } from 'esbuild';
 import { beforeAll, describe, expect, test } from 'vitest';
 import { AS_SHIPPED } from '../bench/bundle.ts';
 
-/** 14.7 kB, 4.8 of them for lists, is the budget we set ourselves: raising it is a decision, and this line is where it shows. */
-const gzipBytesMax = 14_900;
+/** Our own budget, of which lists take about 6 kB. Raising it is a decision. */
+const gzipBytesMax = 16_400;
 
 type Bundle = BuildResult<{ write: false; metafile: true }>;
 

@@ -1,5 +1,6 @@
 /** A TCP proxy in front of a node: the cable between two real nodes, which a test can pull. */
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
+import { setTimeout as delay } from 'node:timers/promises';
 
 export interface Proxy {
   /** To be joined instead of the node's own. */
@@ -15,7 +16,27 @@ export interface Proxy {
   close(): Promise<void>;
 }
 
-export async function startProxy(targetPort: number): Promise<Proxy> {
+/** Each direction of a slow line. */
+export interface Line {
+  readonly bytesPerS: number;
+  readonly delayMs: number;
+}
+
+/** Passes bytes on in packets of 500, each when it would arrive over `line`. */
+function relaySlowly(from: Socket, to: Socket, { bytesPerS, delayMs }: Line): void {
+  let freeMs = 0;
+  let sent = Promise.resolve();
+  from.on('data', (data: Buffer) => {
+    for (let at = 0; at < data.length; at += 500) {
+      const packet = data.subarray(at, at + 500);
+      freeMs = Math.max(freeMs, performance.now()) + (1_000 * packet.length) / bytesPerS;
+      const arrived = delay(freeMs + delayMs - performance.now(), undefined, { ref: false });
+      sent = sent.then(() => arrived).then(() => void to.write(packet));
+    }
+  });
+}
+
+export async function startProxy(targetPort: number, line?: Line): Promise<Proxy> {
   const sockets = new Set<Socket>();
   let isCut = false;
   let connectionCount = 0;
@@ -36,7 +57,8 @@ export async function startProxy(targetPort: number): Promise<Proxy> {
         sockets.delete(socket);
         other.destroy();
       });
-      socket.pipe(other);
+      if (line === undefined) socket.pipe(other);
+      else relaySlowly(socket, other, line);
     }
   });
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
