@@ -7,6 +7,7 @@ import { concat } from '../crdts/bytes.ts';
 import { DocumentLog } from '../crdts/document-log.ts';
 import { document } from '../src/documents/automerge.ts';
 import { HearsayProvider, type ProviderOptions } from '../src/documents/yjs.ts';
+import { documentsAt } from '../src/edges/documents.ts';
 import type { Store } from '../src/index.ts';
 import { startProxy } from './support/proxy.ts';
 import { afterEachTidy, later, openStore, until } from './support/stores.ts';
@@ -231,6 +232,24 @@ describe('deleted content', () => {
     await bob.provider.saved();
     expect(storedBytes(store)).toBeLessThan(3_000);
   });
+});
+
+test('a Yjs document is complete whatever the order of its chunks', async () => {
+  const docs = [1, 2].map((clientID) => Object.assign(new Y.Doc(), { clientID }));
+  const updates: Uint8Array[] = [];
+  for (const who of [1, 0, 0, 1, 0, 0]) {
+    const doc = docs[who] as Y.Doc;
+    doc.once('update', (update: Uint8Array) => updates.push(update));
+    doc.getText('text').insert(updates.length === 5 ? 1 : 0, `${updates.length}`);
+    Y.applyUpdate(docs[1 - who] as Y.Doc, updates.at(-1) as Uint8Array);
+  }
+  const store = await openStore();
+  const log = new DocumentLog(store.key('note'), 'yjs');
+  // Yjs alone stops at "210" in this order.
+  for (const i of [5, 0, 3, 1, 2, 4]) await log.append(updates[i] as Uint8Array);
+  expect(provide(store).text.toJSON()).toBe('453210');
+  const [served] = await documentsAt(store.key('note'));
+  expect(served?.text).toBe('453210');
 });
 
 test('Automerge changes that an earlier release merged behind an unreadable block are read', async () => {

@@ -201,8 +201,8 @@ export class Keeper {
     let chunks = [...this.#log.chunks({ known: this.#read, fields, damaged: () => (isComplete = false) })];
     // The other parts of a long chunk may be in fields that have not changed.
     if (!isComplete && fields !== undefined) chunks = [...this.#log.chunks({ known: this.#read })];
-    // Largest first: that is usually the snapshot that the others refer to.
-    const news = chunks.filter(({ isDraft }) => withDrafts || !isDraft).sort((a, b) => b.bytes.length - a.bytes.length);
+    // Oldest first: a library is slower with changes that refer to ones it has not seen yet.
+    const news = chunks.filter(({ isDraft }) => withDrafts || !isDraft).sort((a, b) => a.timeMs - b.timeMs);
     this.#hasContent ||= news.length > 0;
     this.#checkRoots();
     if (news.length === 0) return;

@@ -7,6 +7,7 @@
  * event either, and is stored as it is.
  */
 import * as Y from 'yjs';
+import { applyPending } from '../edges/yjs-pending.ts';
 import type { Library, Rest } from './library.ts';
 
 /** After this many updates in one turn, encoding the difference once is faster than encoding each. */
@@ -78,6 +79,8 @@ export class YjsLibrary implements Library {
     this.#takePending();
     const applyAndNote = (): void => {
       applyAll();
+      applyPending(Y, this.#doc);
+      if (this.#stored !== null) applyPending(Y, this.#stored);
       this.#pending = pendingOf(this.#doc);
     };
     Y.transact(this.#doc, applyAndNote, this.#origin, false);
@@ -155,6 +158,7 @@ function withCopy<Result>(changes: readonly Uint8Array[], use: (copy: Y.Doc) => 
   const copy = new Y.Doc();
   try {
     for (const change of changes) Y.applyUpdate(copy, change);
+    applyPending(Y, copy);
     return use(copy);
   } finally {
     copy.destroy();

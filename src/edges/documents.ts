@@ -5,6 +5,7 @@
 import { documentKinds, DocumentLog } from '../../crdts/document-log.ts';
 import type { Place } from '../../crdts/handles.ts';
 import type { Value } from '../../crdts/value.ts';
+import { applyPending } from './yjs-pending.ts';
 
 export interface LegibleDocument {
   /** Which library understands it: `yjs`, `automerge`, or another. */
@@ -49,7 +50,7 @@ async function readAs(kind: string, chunks: readonly Uint8Array[]): Promise<Pick
 }
 
 async function readYjs(chunks: readonly Uint8Array[]): Promise<Pick<LegibleDocument, 'text' | 'value'>> {
-  const { AbstractType, Doc, applyUpdate } = await import(/* webpackIgnore: true */ 'yjs');
+  const { AbstractType, Doc, applyUpdate, applyUpdateV2 } = await import(/* webpackIgnore: true */ 'yjs');
   /** A document inside another is kept on its own: here it has no more than a name. */
   const plain = (value: unknown): Value => {
     if (value instanceof Doc) return { subdocument: value.guid };
@@ -59,6 +60,7 @@ async function readYjs(chunks: readonly Uint8Array[]): Promise<Pick<LegibleDocum
   };
   const doc = new Doc();
   for (const chunk of chunks) applyUpdate(doc, chunk);
+  applyPending({ applyUpdateV2 }, doc);
   const value: Record<string, Value> = {};
   for (const [name, type] of doc.share) {
     const items = itemsOf(type);

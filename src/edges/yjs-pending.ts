@@ -1,0 +1,13 @@
+/**
+ * Yjs 13 holds back an update that refers to missing ones, and retries when it notices that they have arrived. After updates of two clients in an
+ * unlucky order it does not notice, and the document stays incomplete although it was given everything. A log has no order, so its readers retry.
+ */
+import type * as Y from 'yjs';
+
+/** Applies the held-back updates that can be applied. Yjs is passed in, because it is an optional package. */
+export function applyPending({ applyUpdateV2 }: Pick<typeof Y, 'applyUpdateV2'>, doc: Y.Doc): void {
+  const pending = doc.store.pendingStructs;
+  if (pending === null) return;
+  doc.store.pendingStructs = null;
+  applyUpdateV2(doc, pending.update);
+}
