@@ -2,7 +2,8 @@
  * Whether the simulator would notice: rules of docs/RULES.md are left out of the source, one at a time, and the
  * simulator has to find a schedule that breaks, by the kept schedules or by chance within a small budget.
  *
- * It takes some seconds for each rule, so that a tenth of them has its turn, unless `HEARSAY_TEST_EFFORT` says more.
+ * `npm test` tries a tenth of the mutants, `npm run test:full` all of them. support/mutant-catchers.json names the schedule to
+ * run first for each mutant. It only saves time: if that schedule passes, the other kept ones run, then random ones.
  *
  * A rule whose mutant survives is either not tested or not needed; both are worth knowing.
  */
@@ -15,13 +16,22 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import type * as testing from '../src/testing/index.ts';
 import { MUTANTS, type Mutant } from './support/mutants.ts';
 import { KEPT } from './support/schedules.ts';
-import { runs, sample } from './support/effort.ts';
+import { isThorough, runs, sample } from './support/effort.ts';
 
 const root = fileURLToPath(new URL('..', import.meta.url));
 
 /** Random schedules in which a mutant has to be noticed, at most. The slowest needs about a third of them. */
 const RUNS_MAX = 3_000;
 const FIRST_SEED = 1_000_000;
+
+/** By mutant: the name of a script, or a path below test/schedules. */
+const CATCHERS = JSON.parse(readFileSync(join(root, 'test/support/mutant-catchers.json'), 'utf8')) as Readonly<
+  Record<string, string>
+>;
+
+/** The scripts and the kept schedules, by the names that `CATCHERS` uses. */
+const byName = (scripts: readonly testing.Schedule[]): Map<string | undefined, testing.Schedule> =>
+  new Map([...scripts.map((script) => [script.name, script] as const), ...KEPT]);
 
 let folder: string;
 beforeAll(() => {
@@ -84,15 +94,17 @@ describe('a rule that is left out is noticed', () => {
     { timeout: 120_000 },
     async ({ i, ...mutant }) => {
       const { simulate, SCRIPTS } = await load(mutant, `mutant-${i}`);
-      const kept = [...SCRIPTS, ...KEPT.map(([, schedule]) => schedule)];
+      const schedules = byName(SCRIPTS);
+      const catcher = schedules.get(CATCHERS[`${mutant.rule}: ${mutant.without}`]);
+      const kept = [...new Set([...(catcher === undefined ? [] : [catcher]), ...schedules.values()])];
       const report = simulate({ seed: FIRST_SEED, runs: RUNS_MAX, kept, profile: mutant.profile, isShrinking: false });
       expect(report.failures.map(({ code }) => code)).not.toEqual([]);
     },
   );
 
-  test('and with all rules in place nothing fails in the same schedules', { timeout: 120_000 }, async () => {
+  test.runIf(isThorough)('and with all rules in place nothing fails in the same schedules', async () => {
     const { simulate, SCRIPTS } = await load({ rule: 'none', without: 'nothing', patches: [] }, 'whole');
-    const kept = [...SCRIPTS, ...KEPT.map(([, schedule]) => schedule)];
+    const kept = [...byName(SCRIPTS).values()];
     const report = simulate({ seed: FIRST_SEED, runs: runs(20), kept });
     expect(report.failures.map(({ message }) => message)).toEqual([]);
   });
