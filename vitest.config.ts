@@ -1,22 +1,76 @@
 /**
- * How the tests run. Helper processes started by tests are plain Node: `node --import tsx child.ts` runs TypeScript there.
+ * How the tests run. `--mode` chooses the files, the effort and the seed (docs/TESTING.md). Without it, any file can be run, at
+ * effort 1. `HEARSAY_TEST_EFFORT` and `HEARSAY_TEST_SEED` override the effort and the seed.
  */
 
+import { randomInt } from 'node:crypto';
 import { defineConfig } from 'vitest/config';
+import { BaseSequencer, type TestSpecification } from 'vitest/node';
+import { ALL, FULL, LONG, SHARING } from './test/support/suites.ts';
 
-export default defineConfig({
-  test: {
-    include: ['test/**/*.test.ts'],
-    // Processes, not threads: a native addon or a test that kills its process must not take its neighbours along.
-    pool: 'forks',
-    // The tests start nodes of their own; more workers than this starve heartbeats on a small CI machine.
-    maxWorkers: 2,
-    // Most tests need milliseconds, and those that start processes some seconds; on a busy machine ten times as much.
-    testTimeout: 120_000,
-    hookTimeout: 60_000,
-    teardownTimeout: 10_000,
-    // Named, because vitest chooses others by itself in some environments: time per file, the slow tests, the summary last.
-    reporters: ['default'],
-    slowTestThreshold: 1_000,
-  },
+interface Plan {
+  readonly files: readonly string[];
+  readonly effort: number;
+  readonly seed: number;
+}
+
+function planOf(mode: string): Plan {
+  if (mode === 'full') return { files: FULL, effort: 10, seed: 1 };
+  if (mode === 'explore') return { files: ALL, effort: 20, seed: randomInt(2 ** 31) };
+  if (mode !== 'quick') return { files: ALL, effort: 1, seed: 1 };
+  // The full run repeats every case that its files have at effort 1, so CI runs those files there only.
+  const leftOut = process.env['HEARSAY_TEST_BEFORE_FULL'] === '1' ? FULL : LONG;
+  return { files: ALL.filter((file) => !leftOut.includes(file)), effort: 1, seed: 1 };
+}
+
+/** Starts the longest files first, so that no worker is left alone with one at the end. */
+class LongFirst extends BaseSequencer {
+  override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
+    const first = ['test/simulator.test.ts', ...LONG];
+    const rank = ({ moduleId }: TestSpecification): number => {
+      const index = first.findIndex((file) => moduleId.endsWith(`/${file}`));
+      return index === -1 ? first.length : index;
+    };
+    return (await super.sort(files)).toSorted((a, b) => rank(a) - rank(b));
+  }
+}
+
+export default defineConfig(({ mode }) => {
+  const { files, effort, seed } = planOf(mode);
+  const env = {
+    HEARSAY_TEST_EFFORT: process.env['HEARSAY_TEST_EFFORT'] ?? String(effort),
+    HEARSAY_TEST_SEED: process.env['HEARSAY_TEST_SEED'] ?? String(seed),
+  };
+  if (mode === 'explore')
+    console.log(
+      `To repeat this run, set HEARSAY_TEST_SEED=${env.HEARSAY_TEST_SEED} HEARSAY_TEST_EFFORT=${env.HEARSAY_TEST_EFFORT}`,
+    );
+  const project = (name: string, isolate: boolean) => ({
+    test: {
+      name,
+      isolate,
+      include: files.filter((file) => SHARING.includes(file) !== isolate),
+      env,
+      setupFiles: ['test/support/setup.ts'],
+      // Processes, not threads: a native addon or a test that kills its process must not take its neighbours along.
+      pool: 'forks',
+      // Most tests need milliseconds, and those that start processes some seconds; on a busy machine ten times as much.
+      // A higher effort gets more time.
+      testTimeout: Math.max(120_000, 30_000 * Number(env.HEARSAY_TEST_EFFORT)),
+      hookTimeout: 60_000,
+    },
+  });
+  return {
+    test: {
+      projects: [project('isolated', true), project('shared', false)],
+      sequence: { sequencer: LongFirst },
+      // The long scenarios spend much of their time waiting, so a third worker keeps two cores busy. Many more would starve the
+      // heartbeats of the nodes that tests start.
+      maxWorkers: 3,
+      teardownTimeout: 10_000,
+      // Named, because vitest chooses others by itself in some environments: time per file, the slow tests, the summary last.
+      reporters: ['default'],
+      slowTestThreshold: 1_000,
+    },
+  };
 });

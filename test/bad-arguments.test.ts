@@ -92,15 +92,11 @@ test('a node goes on after any call with any arguments', async () => {
   const store = await openStore({ storage: 'memory', join: [peer.address as string] });
   await store.synced();
   await tryAll(store, [peer]);
-}, 120_000);
+});
 
-test.each(['leads', 'follows'])(
-  'a tab that %s does, too',
-  async (role) => {
-    const tabs = [await openPage({ name: role }), await openPage({ name: role })] as const;
-    for (const tab of tabs) later(() => tab.close());
-    const [store, other] = role === 'leads' ? tabs : ([tabs[1], tabs[0]] as const);
-    await tryAll(store, [other]);
-  },
-  120_000,
-);
+test.each(['leads', 'follows'])('a tab that %s does, too', async (role) => {
+  const tabs = [await openPage({ name: role }), await openPage({ name: role })] as const;
+  for (const tab of tabs) later(() => tab.close());
+  const [store, other] = role === 'leads' ? tabs : ([tabs[1], tabs[0]] as const);
+  await tryAll(store, [other]);
+});

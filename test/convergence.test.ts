@@ -3,7 +3,7 @@ import { describe, expect, test } from 'vitest';
 import { type AppStore, open } from '../src/index.ts';
 import { type ConvergenceOptions, testConvergence, type TestStore } from '../src/testing/index.ts';
 import { type ProfileName, PROFILES } from '../src/testing/profiles.ts';
-import { runs } from './support/effort.ts';
+import { runs, SEED } from './support/effort.ts';
 
 /** An app's own function. It was written for the store of `open`. */
 const book = <W>(store: AppStore<W>, guest: string): W =>
@@ -58,7 +58,7 @@ describe('testConvergence', () => {
     await book(store.with({ w: 1 }), 'bob');
     expect(booking.read(store)).toEqual({ seated: ['ann'], booked: 1 });
     await store.close();
-    expect(testConvergence({ ...booking, runs: 20 }).runs).toBe(20);
+    expect(testConvergence({ ...booking, runs: 20, seed: SEED }).runs).toBe(20);
   });
 
   test('writes a batch as a whole or not at all', () => {
@@ -76,6 +76,7 @@ describe('testConvergence', () => {
       }),
       invariant: ({ half, seated, booked }) => !half && seated <= booked,
       runs: 20,
+      seed: SEED,
     });
   });
 
@@ -138,8 +139,8 @@ describe('testConvergence', () => {
     'finds nothing wrong with what is right, whatever happens to disks and members: %s',
     (profile) => {
       // By chance this one would come upon the fault below.
-      const seeded = profile === 'sessions' ? { seed: 1 } : {};
-      for (const replicas of [1, 3, 4]) testConvergence({ ...booking, profile, replicas, runs: runs(4), ...seeded });
+      const seed = profile === 'sessions' ? 1 : SEED;
+      for (const replicas of [1, 3, 4]) testConvergence({ ...booking, profile, replicas, runs: runs(4), seed });
     },
   );
 

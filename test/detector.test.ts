@@ -15,6 +15,7 @@ import {
   type Verdict,
 } from '../src/cluster/detector.ts';
 import { HeartbeatWindow, phiOf, zOf } from '../src/cluster/phi.ts';
+import { SEED } from './support/effort.ts';
 
 const { lan } = DETECTOR_PRESETS;
 /** Mean, acceptable pause, and φ 8 in deviations: when a peer of regular habits becomes suspect. */
@@ -656,9 +657,9 @@ describe('its options', () => {
   });
 });
 
-/** A slice of `npm run detector`, from a seed that is new each time. */
+/** A slice of `npm run detector`. */
 describe('traces', () => {
-  const seed = Date.now() % 2 ** 31;
+  const seed = SEED;
   const named = (traces: readonly Trace[], name: string): Trace => traces.find((trace) => trace.name === name)!;
   const run = (trace: Trace, pairDays: number): Simulation['found'] =>
     new Simulation(trace, lan, seed).runFor(pairDays / (trace.members * (trace.members - 1)));

@@ -11,6 +11,7 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { generateKey, open, type Store } from '../src/index.ts';
 import { Contract, type Document, type JsonSchema, type Operation } from './support/contract.ts';
 import { type Components, namedValues, othersThan, resolved, valuesOf } from './support/from-schema.ts';
+import { nextSeed } from './support/seeds.ts';
 
 /** Of each operation. */
 const RUNS = 40;
@@ -252,7 +253,7 @@ const isLeaving = ({ path }: Operation): boolean => path === '/v1/leave';
 /** Runs it, and more of it until `isEnough`, within reason: chance may try one operation in vain for a while. */
 async function assertUntil<Tried>(isEnough: () => boolean, property: fc.IAsyncProperty<Tried>): Promise<void> {
   for (let i = 0; i === 0 || (i < 20 && !isEnough()); i++) {
-    await fc.assert(property, { numRuns: RUNS, endOnFailure: true });
+    await fc.assert(property, { seed: nextSeed(), numRuns: RUNS, endOnFailure: true });
   }
 }
 

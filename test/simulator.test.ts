@@ -1,6 +1,6 @@
 /**
- * The simulator over the real replica: kept schedules, the scripts for rare branches, and random schedules from
- * a seed that is new each time. HEARSAY_SIM_SECONDS sets how long chance gets; `.ci/run` gives it minutes.
+ * The simulator over the real replica: kept schedules, the scripts for rare branches, and a fixed number of
+ * random schedules. In `npm run test:full` the scripts and the random schedules must reach every fault and branch.
  */
 import { describe, expect, test } from 'vitest';
 import { SimulatedDisk } from '../src/testing/disk.ts';
@@ -19,11 +19,12 @@ import {
   testConvergence,
 } from '../src/testing/index.ts';
 import { KEPT } from './support/schedules.ts';
-import { EFFORT } from './support/effort.ts';
+import { isThorough, runs, SEED } from './support/effort.ts';
 
-const seconds = Number(process.env['HEARSAY_SIM_SECONDS'] ?? 5 * EFFORT);
-/** From here on a run is long enough for every row of the histogram. */
-const SECONDS_OF_A_FULL_RUN = 60;
+/** A schedule takes about 40 ms. */
+const RANDOM_RUNS = runs(isThorough ? 350 : 60);
+/** The branches of the guard come up once in a thousand schedules, but once in thirty of the profile `rot`. */
+const ROT_RUNS = isThorough ? runs(20) : 0;
 
 describe('kept schedules', () => {
   test.each(KEPT)('%s', (_file, schedule) => {
@@ -38,12 +39,12 @@ describe('kept schedules', () => {
 });
 
 describe('random schedules', () => {
-  test(`hold all that is promised, for ${seconds} s`, { timeout: 1_000 * seconds + 60_000 }, () => {
-    const seed = Date.now() % 2 ** 31;
-    const report = simulate({ seed, budgetMs: 1_000 * seconds });
+  test(`hold all that is promised, in ${RANDOM_RUNS} runs`, { timeout: 500 * RANDOM_RUNS + 60_000 }, () => {
+    const rot = Array.from({ length: ROT_RUNS }, (_, i) => randomSchedule(SEED + i, 'rot'));
+    const report = simulate({ seed: SEED, runs: RANDOM_RUNS, kept: [...SCRIPTS, ...rot] });
     console.log(formatReport(report));
     expect(report.failures.map(formatFailure).join('\n')).toBe('');
-    if (seconds >= SECONDS_OF_A_FULL_RUN) expect(missingFrom(report)).toEqual([]);
+    if (isThorough) expect(missingFrom(report)).toEqual([]);
   });
 
   test.each(PROFILE_NAMES)('of profile %s are the same for the same seed', (profile) => {
@@ -101,7 +102,8 @@ describe('the simulator itself', () => {
 
 describe('testConvergence', () => {
   test('passes what converges and keeps its invariant', () => {
-    const { runs } = testConvergence({
+    const report = testConvergence({
+      seed: SEED,
       runs: 50,
       actions: {
         add: (store, random) => store.set('tags').add(random.int(3)),
@@ -111,7 +113,7 @@ describe('testConvergence', () => {
       read: (store) => ({ tags: [...store.set('tags')], visits: store.counter('visits').get() }),
       invariant: ({ visits }) => visits >= 0,
     });
-    expect(runs).toBe(50);
+    expect(report.runs).toBe(50);
   });
 
   test('finds an invariant that holds at every replica and not when they meet', () => {

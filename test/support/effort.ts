@@ -1,20 +1,24 @@
 /**
- * How much is tried where chance decides. `HEARSAY_TEST_EFFORT` is 1 for who has just cloned the repository and wants to know
- * whether all is well; `.ci/run` sets 10, which tries all there is to try.
+ * How much the randomized tests try, and from which seed. vitest.config.ts sets both for each command (docs/TESTING.md).
+ * The same effort and seed give the same cases on every machine.
  */
-const EFFORT_OF_ALL = 10;
+const FULL_EFFORT = 10;
 
+/** 1 in `npm test`, 10 in `npm run test:full`. */
 export const EFFORT = Number(process.env['HEARSAY_TEST_EFFORT'] ?? 1);
 if (!(EFFORT > 0)) throw new RangeError('HEARSAY_TEST_EFFORT must be a number above 0');
 
-/** For tests of ten seconds and more: those that wait for what takes its time, or for another build. */
-export const isThorough = EFFORT >= EFFORT_OF_ALL;
+/** The seed of every random choice in a test. Only `npm run test:explore` picks a new one. */
+export const SEED = Number(process.env['HEARSAY_TEST_SEED'] ?? 1);
+if (!Number.isSafeInteger(SEED) || SEED < 0) throw new RangeError('HEARSAY_TEST_SEED must be a whole number');
 
-/** So many runs of a property at the usual effort, and more or fewer at another. */
+/** Guards scenarios that take about ten seconds or more. `npm test` skips them. */
+export const isThorough = EFFORT >= FULL_EFFORT;
+
+/** The number of runs of a property: `count` at effort 1. */
 export const runs = (count: number): number => Math.ceil(count * EFFORT);
 
-/** The effort's share of them: other ones each time, and all at an effort of 10. */
+/** A tenth of `items` for each unit of effort, chosen by the seed. */
 export function sample<Item>(items: readonly Item[]): Item[] {
-  const from = Date.now();
-  return items.filter((_, i) => (i * 7 + from) % EFFORT_OF_ALL < EFFORT);
+  return items.filter((_, i) => (i * 7 + SEED) % FULL_EFFORT < EFFORT);
 }

@@ -2,11 +2,15 @@
  * Runs suites of test/ in a web page, as they are, with vitest's own runner; suite-server.ts has bundled and served this, and
  * is told of each test.
  */
+import fc from 'fast-check';
 import { startTests } from 'vitest/internal/browser';
 import { dialSocket } from '../../src/browser/socket.ts';
 import type { Connection } from '../../src/edges/transport/contract.ts';
 import { type OpenTransport, transportContract } from '../transport.contract.ts';
+import { SEED } from './effort.ts';
 import type { Told } from './suite-server.ts';
+
+fc.configureGlobal({ seed: SEED });
 
 const suites: Readonly<Record<string, () => Promise<unknown>>> = {
   storage: () => import('../indexeddb.test.ts'),

@@ -3,7 +3,7 @@
  * that need no faults. Faults are the simulator's (src/testing).
  */
 import type { Effect, LinkId, Now, Outcome, Role } from '../../src/protocol/terms.ts';
-import { createHash, randomBytes } from 'node:crypto';
+import { createHash } from 'node:crypto';
 import { Handles } from '../../crdts/handles.ts';
 import { MemoryStore } from '../../crdts/memory.ts';
 import type { OrderedStore } from '../../crdts/store.ts';
@@ -13,6 +13,8 @@ import type { Grant, Proven } from '../../src/cluster/grants.ts';
 import type { ReplicaOptions } from '../../src/replica/contract.ts';
 import { memberParts } from '../../src/replica/member-parts.ts';
 import { Replica } from '../../src/replica/replica.ts';
+import { Random } from '../../src/testing/random.ts';
+import { nextSeed } from './seeds.ts';
 
 export interface Sent {
   readonly from: string;
@@ -46,7 +48,7 @@ export class WireNode {
       hash: (bytes) => createHash('sha256').update(bytes).digest(),
       memberParts,
       random: () => 0.5,
-      randomBytes: (count) => new Uint8Array(randomBytes(count)),
+      randomBytes: (count) => Uint8Array.from({ length: count }, () => world.random.int(256)),
       now: world.now(),
       name,
       role: 'member',
@@ -71,6 +73,8 @@ export class WireNode {
 }
 
 export class World {
+  /** The source of the ids of nodes and actors. */
+  readonly random = new Random(nextSeed());
   readonly nodes: WireNode[] = [];
   readonly sent: Sent[] = [];
   /** Called for every message; what it returns is delivered in its place, nothing if null. */
