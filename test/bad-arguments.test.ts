@@ -73,6 +73,8 @@ async function tryAll(store: Store, others: readonly Store[]): Promise<void> {
         const result = subject[call.method]?.(...given);
         void Promise.resolve(result).catch(() => {});
         (result as { return?: () => unknown } | undefined)?.return?.();
+        // Any list of strings is a valid argument here, and a leaf refuses writes outside of what it holds.
+        if (call.name === 'store.hold') await Promise.resolve(result).then(() => store.hold(['']));
       } catch {}
       const after = await store
         .register('after')
