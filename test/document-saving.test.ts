@@ -218,7 +218,7 @@ describe.each([
         }
         for (const editor of editors) await check(editor);
       }),
-      { numRuns: runs(count), seed: 22 },
+      { numRuns: runs(count) },
     );
     console.error = error;
   });
