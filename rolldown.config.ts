@@ -15,7 +15,7 @@ export default defineConfig({
   resolve: {
     alias: {
       'msgpackr/index-no-eval': fileURLToPath(new URL('src/browser/msgpack.ts', import.meta.url)),
-      '../edges/observe/meter.ts': fileURLToPath(new URL('src/browser/meter.ts', import.meta.url)),
+      '../telemetry/meter.ts': fileURLToPath(new URL('src/browser/meter.ts', import.meta.url)),
     },
     // The packages may be links to a directory elsewhere.
     symlinks: false,
@@ -25,7 +25,7 @@ export default defineConfig({
     cleanDir: true,
     minify: true,
     comments: { legal: true, annotation: false, jsdoc: false },
-    // src/edges/http/files.ts knows by it what never changes.
+    // src/http/files.ts knows by it what never changes.
     chunkFileNames: '[name]-[hash].js',
     hashCharacters: 'hex',
     codeSplitting: { groups: [{ name: 'store', tags: ['$initial'] }] },

@@ -4,13 +4,13 @@
  */
 import { Command } from 'commander';
 import { harmless } from './controls.ts';
-import { defineCare } from './definitions/care.ts';
+import { defineCare } from './definitions/maintenance.ts';
 import { defineCluster } from './definitions/cluster.ts';
 import { examples } from './definitions/common.ts';
 import { defineData } from './definitions/data.ts';
-import { defineLook } from './definitions/look.ts';
+import { defineLook } from './definitions/monitor.ts';
 import { defineNode } from './definitions/node.ts';
-import { defineWhy } from './definitions/why.ts';
+import { defineWhy } from './definitions/inspect.ts';
 import { jsonError } from './failure.ts';
 
 const EXIT_CODES = `

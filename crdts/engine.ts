@@ -21,7 +21,7 @@
  */
 import { Reader, Writer } from './bytes.ts';
 import { Clock, type DotSet, gapsIn, roughlyMinus } from './clock.ts';
-import { readStored, recordDamaged } from './damage.ts';
+import { readStored, recordDamaged } from './corruption.ts';
 import type { Actor, Dot } from './dot.ts';
 import { DotIndex } from './dot-index.ts';
 import { EarlierClocks } from './earlier-clocks.ts';

@@ -7,7 +7,7 @@
  *
  * A handle is a name, not a thing: making one costs nothing and reads nothing, and it never goes stale.
  */
-import { readStored } from './damage.ts';
+import { readStored } from './corruption.ts';
 import { HearsayError } from './error.ts';
 import {
   type BiasOption,

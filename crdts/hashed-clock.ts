@@ -2,7 +2,7 @@
  * Hashes of clocks: 64 bits, so that two replicas find out that their clocks are equal without sending them.
  *
  * The hash of a clock is the sum of a hash of each actor's intervals: the order of actors does not matter, some of the
- * actors can be compared alone (src/healing/digest.ts), and a change costs its actor alone, where the clock keeps up its
+ * actors can be compared alone (src/repair/digest.ts), and a change costs its actor alone, where the clock keeps up its
  * hash. Not against forgery: actors are random and peers are members.
  */
 import { Clock } from './clock.ts';

@@ -2,7 +2,7 @@
  * What handles stand on: whatever can read rows and take edits. And what they all ask of it: what is there, by the rule of each type,
  * and what removes it.
  */
-import { readStored } from './damage.ts';
+import { readStored } from './corruption.ts';
 import { HearsayError } from './error.ts';
 import type { Lists } from './list-counts.ts';
 import { endOfPrefix, type Path, typeOf } from './path.ts';

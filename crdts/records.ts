@@ -18,7 +18,7 @@
  * decomposition of containers into records.
  */
 import { Clock } from './clock.ts';
-import { readStored } from './damage.ts';
+import { readStored } from './corruption.ts';
 import { type Actor, type Dot, NUMBERS_END } from './dot.ts';
 import { HearsayError } from './error.ts';
 import { Lists } from './list-counts.ts';

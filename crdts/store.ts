@@ -2,7 +2,7 @@
  * The ordered key-value store an engine lives on: the contract, and its in-memory implementation.
  *
  * The engine is synchronous, so reads are too, and they see every write made before them, durable or not.
- * When a write becomes durable is not this contract's business: src/edges/storage adds `commit`.
+ * When a write becomes durable is not this contract's business: src/storage adds `commit`.
  *
  * Keys are *byte strings*: JavaScript strings whose every char code is 0–255, one char a byte. They compare with `<` in
  * byte order, are usable as Map keys, cannot be changed behind our back, and cost no conversion for ASCII keys.

@@ -14,7 +14,7 @@ import { fileURLToPath } from 'node:url';
 import { build } from 'esbuild';
 import { expect, onTestFinished, test } from 'vitest';
 import { AS_SHIPPED } from '../bench/bundle.ts';
-import { createToken } from '../src/edges/trust/issuer.ts';
+import { createToken } from '../src/auth/issuer.ts';
 import { generateKey, open } from '../src/index.ts';
 import { findBrowser } from './support/browser.ts';
 

@@ -16,9 +16,9 @@ import type { MapHandle } from '../crdts/handles.ts';
 import { WebSocket } from 'ws';
 import { AS_SHIPPED } from '../bench/bundle.ts';
 import { PORT_DEFAULT } from '../bin/arguments.ts';
-import { checkBody, parseTarget, Query } from '../src/edges/http/request.ts';
-import { findRoute, ROUTES } from '../src/edges/http/routes.ts';
-import type * as base64 from '../src/edges/http/base64.ts';
+import { checkBody, parseTarget, Query } from '../src/http/request.ts';
+import { findRoute, ROUTES } from '../src/http/routes.ts';
+import type * as base64 from '../src/system/base64.ts';
 import {
   Client,
   ClientError,
@@ -130,7 +130,7 @@ async function withoutBuffer(): Promise<typeof base64> {
     ...AS_SHIPPED,
     format: 'iife',
     globalName: 'base64',
-    entryPoints: [join(repository, 'src/edges/http/base64.ts')],
+    entryPoints: [join(repository, 'src/system/base64.ts')],
   });
   const global = { btoa, atob, Uint8Array };
   return runInNewContext(`${outputFiles[0]?.text};base64`, global) as typeof base64;
@@ -896,7 +896,7 @@ describe('without Node', () => {
     const inputs = Object.keys(metafile.inputs);
     expect(
       inputs.filter(
-        (path) => !/^(crdts\/|src\/client\/|src\/edges\/(http\/(json|base64)|network-reason)\.ts)/.test(path),
+        (path) => !/^(crdts\/|src\/client\/|src\/(http\/json|system\/(base64|network-reason))\.ts)/.test(path),
       ),
     ).toEqual([]);
     const bytes = gzipSync(outputFiles[0]?.contents ?? '', { level: 9 }).length;

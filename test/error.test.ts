@@ -2,7 +2,7 @@
 import { fileURLToPath } from 'node:url';
 import { expect, test } from 'vitest';
 import { HearsayError } from '../crdts/error.ts';
-import { MethodNotAllowed } from '../src/edges/http/routes.ts';
+import { MethodNotAllowed } from '../src/http/routes.ts';
 
 const BUILT = fileURLToPath(new URL('../dist/crdts/error.js', import.meta.url));
 

@@ -34,14 +34,20 @@ const ROOMS = [
   'src/protocol/',
   'src/cluster/',
   'src/sync/',
-  'src/healing/',
+  'src/repair/',
   'src/quorum/',
   'src/inspect/',
   'src/replica/',
-  'src/edges/',
+  'src/system/',
+  'src/storage/',
+  'src/auth/',
+  'src/transport/',
+  'src/discovery/',
+  'src/telemetry/',
+  'src/http/',
   'src/client/',
   'src/node/',
-  'src/copies/',
+  'src/backup/',
   'src/store/',
   'src/documents/',
   'src/browser/',
@@ -282,7 +288,7 @@ describe('the sources', () => {
 
   test('what a page runs needs nothing of Node', () => {
     const reached = reachedFrom(sourceFiles(IN_A_PAGE));
-    expect(reached).toContain('src/edges/transport/noise.ts');
+    expect(reached).toContain('src/transport/noise.ts');
     expect(reached.flatMap((path) => nodesOwn(path, read(path)))).toEqual([]);
   });
 
@@ -306,8 +312,8 @@ describe('the checker', () => {
     ['crdts/types/set.ts', `export type { Clock } from '../clock.ts';`],
     ['src/replica/stream.ts', `import { join } from '../../crdts/index.ts'; import { x } from '../sync/link.ts';`],
     ['src/protocol/codec.ts', `import { Packr } from 'msgpackr'; import { pack } from 'msgpackr/index-no-eval';`],
-    ['src/edges/http/server.ts', `import http from 'node:http'; import 'ws'; import '../../replica/a.ts';`],
-    ['src/node/node.ts', `import '../edges/storage/lmdb.ts'; import './config.ts'; import 'pino';`],
+    ['src/http/server.ts', `import http from 'node:http'; import 'ws'; import '../../replica/a.ts';`],
+    ['src/node/node.ts', `import '../storage/lmdb/lmdb.ts'; import './config.ts'; import 'pino';`],
     ['src/testing/simulator.ts', `import { Node } from '../node/node.ts'; import '../../crdts/dot.ts';`],
     [
       'bin/hearsay.ts',
@@ -332,22 +338,22 @@ describe('the checker', () => {
     ['crdts/clock.ts', `type A = import('../src/node/config.ts').Config;`],
     ['crdts/clock.ts', `import ws = require('ws');`],
     ['src/replica/stream.ts', `import { Packr } from 'msgpackr';`],
-    ['src/replica/stream.ts', `import { put } from '../edges/storage/lmdb.ts';`],
+    ['src/replica/stream.ts', `import { put } from '../storage/lmdb/lmdb.ts';`],
     ['src/replica/stream.ts', `import type { Config } from '../node/config.ts';`],
     ['src/protocol/codec.ts', `import { sha256 } from '@noble/hashes/sha2.js';`],
     ['src/protocol/codec.ts', `import { x } from 'msgpackr-extract';`],
     ['src/protocol/codec.ts', `import { hash } from 'node:crypto';`],
-    ['src/edges/http/server.ts', `import type { Node } from '../../node/node.ts';`],
-    ['src/edges/http/server.ts', `const node = await import('../../node/node.ts');`],
-    ['src/edges/http/server.ts', `import { open } from 'hearsay';`],
+    ['src/http/server.ts', `import type { Node } from '../../node/node.ts';`],
+    ['src/http/server.ts', `const node = await import('../../node/node.ts');`],
+    ['src/http/server.ts', `import { open } from 'hearsay';`],
     ['src/node/node.ts', `import { table } from '../../bin/table.ts';`],
-    ['src/sync/link.ts', `import type { Guard } from '../healing/guard.ts';`],
+    ['src/sync/link.ts', `import type { Guard } from '../repair/guard.ts';`],
     ['src/node/node.ts', `import { Store } from '../store/store.ts';`],
     ['src/testing/simulator.ts', `import { x } from '../../test/support.ts';`],
     ['bin/hearsay.ts', `import { Node } from '../src/node/node.ts';`],
     ['bin/hearsay.ts', `import { Clock } from '../crdts/clock.ts';`],
     ['bin/hearsay.ts', `import '../examples/cart.ts';`],
-    ['examples/cart.ts', `import { Lmdb } from '../src/edges/storage/lmdb.ts';`],
+    ['examples/cart.ts', `import { Lmdb } from '../src/storage/lmdb/lmdb.ts';`],
   ])('refuses in %s: %s', (path, source) => {
     expect(violations(path, source)).toEqual([expect.stringContaining('may not import')]);
   });
@@ -385,8 +391,8 @@ describe('the checker', () => {
     expect(violations('src/replica/stream.ts', source)).toHaveLength(1);
   });
 
-  test('leaves time, luck and promises to the edges', () => {
-    expect(violations('src/edges/clock.ts', 'export const now = async () => Date.now() + Math.random();')).toEqual([]);
+  test('leaves time, randomness and promises to the layers above the core', () => {
+    expect(violations('src/system/clock.ts', 'export const now = async () => Date.now() + Math.random();')).toEqual([]);
   });
 
   test.each([

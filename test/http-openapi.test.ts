@@ -2,9 +2,9 @@
 import { readFileSync } from 'node:fs';
 import { Validator } from '@seriousme/openapi-schema-validator';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { codesOf } from '../src/edges/http/openapi.ts';
-import { statusOfCode } from '../src/edges/http/problem.ts';
-import { ROUTES } from '../src/edges/http/routes.ts';
+import { codesOf } from '../src/http/openapi.ts';
+import { statusOfCode } from '../src/http/problem.ts';
+import { ROUTES } from '../src/http/routes.ts';
 import { generateKey, open, type Store } from '../src/index.ts';
 import { EventReader } from './http-fake.ts';
 import { Contract, type Document } from './support/contract.ts';
@@ -236,7 +236,7 @@ const CHECKED_ELSEWHERE = new Set<string>([
 ]);
 
 test('the same is answered without a socket', async () => {
-  const { createApi, responseOf } = await import('../src/edges/http/api.ts');
+  const { createApi, responseOf } = await import('../src/http/api.ts');
   const store = await open({ storage: 'memory', name: 'cem' });
   const api = createApi(store);
   const ask = async (method: string, url: string, body?: object): Promise<[number, unknown]> => {

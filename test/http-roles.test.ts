@@ -1,12 +1,12 @@
 /** Who may ask what over HTTP: tokens and their modes, prefixes and ends; other machines, proxies, and pages of other origins. */
 import type { IncomingMessage } from 'node:http';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { callerOf } from '../src/edges/http/callers.ts';
-import { ROUTES } from '../src/edges/http/routes.ts';
-import { NEEDS, type Route } from '../src/edges/http/route.ts';
-import { Slots } from '../src/edges/http/slots.ts';
-import { createToken } from '../src/edges/trust/issuer.ts';
-import type { TokenMode } from '../src/edges/trust/token.ts';
+import { callerOf } from '../src/http/callers.ts';
+import { ROUTES } from '../src/http/routes.ts';
+import { NEEDS, type Route } from '../src/http/route.ts';
+import { Slots } from '../src/http/slots.ts';
+import { createToken } from '../src/auth/issuer.ts';
+import type { TokenMode } from '../src/auth/token.ts';
 import { generateKey, open, type OpenOptions, type Store } from '../src/index.ts';
 import { type Answer, ask as askPort, EventReader, type Sent } from './http-fake.ts';
 

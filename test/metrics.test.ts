@@ -6,12 +6,12 @@ import { spawnSync } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { describe, expect, test } from 'vitest';
-import { Counts, Histogram, Histograms, SECONDS_BOUNDS } from '../src/edges/observe/histogram.ts';
-import { HttpMeter } from '../src/edges/observe/http-meter.ts';
-import { Meter } from '../src/edges/observe/meter.ts';
-import { METRICS, METRICS_BY_PART, type Metric, type Observed, PEERS_MAX } from '../src/edges/observe/metrics.ts';
-import { prometheusExporter } from '../src/edges/observe/prometheus.ts';
-import { memoryStorage } from '../src/edges/storage/memory.ts';
+import { Counts, Histogram, Histograms, SECONDS_BOUNDS } from '../src/telemetry/histogram.ts';
+import { HttpMeter } from '../src/telemetry/http-meter.ts';
+import { Meter } from '../src/telemetry/meter.ts';
+import { METRICS, METRICS_BY_PART, type Metric, type Observed, PEERS_MAX } from '../src/telemetry/metrics.ts';
+import { prometheusExporter } from '../src/telemetry/prometheus.ts';
+import { memoryStorage } from '../src/storage/memory.ts';
 import { generateKey } from '../src/index.ts';
 import { FaultStorage } from './support/fault-storage.ts';
 import type { MemberReport, ReplicaStatus } from '../src/replica/contract.ts';
@@ -80,7 +80,7 @@ function tablesOf(parts: ReadonlyMap<string, readonly Metric[]>): string {
 const rowOf = ({ name, type, labels, help }: Metric): string =>
   `| \`${name}\` | ${type} | ${labels.map((label) => `\`${label}\``).join(', ')} | ${help} |`;
 
-const BEGIN = '<!-- The tables are made from src/edges/observe/metrics.ts. -->';
+const BEGIN = '<!-- The tables are made from src/telemetry/metrics.ts. -->';
 const END = '<!-- The end of the tables. -->';
 
 function withTables(text: string, tables: string): string {

@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterAll, describe, expect, test } from 'vitest';
 import { parse, parseAllDocuments } from 'yaml';
-import { METRICS } from '../src/edges/observe/metrics.ts';
+import { METRICS } from '../src/telemetry/metrics.ts';
 import { generateKey, open } from '../src/index.ts';
 import { run, type StartedNode, startNode } from './cli-process.ts';
 

@@ -13,7 +13,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, expectTypeOf, type TestContext, test } from 'vitest';
 import { isThorough } from './support/effort.ts';
-import type { SyncServer } from '../src/edges/transport/ws.ts';
+import type { SyncServer } from '../src/transport/ws.ts';
 import type { StoreStatus } from '../src/store/store.ts';
 import { commit, copyTree, install, pack, type Packed, repository, run, tool } from './support/package.ts';
 import { headingsOf, linksOf, namedIn } from './support/pages.ts';

@@ -6,10 +6,10 @@ import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import type { HearsayError } from '../crdts/error.ts';
-import { noteLeft } from '../src/edges/storage/as-left.ts';
-import { compactLmdb } from '../src/edges/storage/compact.ts';
-import type { Storage } from '../src/edges/storage/contract.ts';
-import { openLmdb } from '../src/edges/storage/lmdb.ts';
+import { noteLeft } from '../src/storage/integrity/clean-shutdown.ts';
+import { compactLmdb } from '../src/storage/lmdb/compact.ts';
+import type { Storage } from '../src/storage/contract.ts';
+import { openLmdb } from '../src/storage/lmdb/lmdb.ts';
 import { Random } from '../src/testing/random.ts';
 import { compact, openReadOnly, type ReadOnlyStore } from '../src/index.ts';
 import {

@@ -8,19 +8,19 @@ import { gzipSync } from 'node:zlib';
 import { build } from 'esbuild';
 import { beforeAll, describe, expect, test } from 'vitest';
 import { AS_SHIPPED } from '../bench/bundle.ts';
-import type { Connection } from '../src/edges/transport/contract.ts';
-import { memoryNetwork } from '../src/edges/transport/memory.ts';
-import { SealListener } from '../src/edges/transport/seal.ts';
+import type { Connection } from '../src/transport/contract.ts';
+import { memoryNetwork } from '../src/transport/memory.ts';
+import { SealListener } from '../src/transport/seal.ts';
 import type * as pageSeal from '../src/browser/seal.ts';
-import { createToken } from '../src/edges/trust/issuer.ts';
-import { generateKey } from '../src/edges/trust/key.ts';
-import type * as pageToken from '../src/edges/trust/token.ts';
+import { createToken } from '../src/auth/issuer.ts';
+import { generateKey } from '../src/auth/key.ts';
+import type * as pageToken from '../src/auth/token.ts';
 import { Probe } from './transport.contract.ts';
 
 /** Raising it is a decision: each kilobyte is waited for. */
 const gzipBytesMax = 20_000;
 
-const LEAF = `export { sealedDial } from './src/browser/seal.ts'; export { parseToken } from './src/edges/trust/token.ts';`;
+const LEAF = `export { sealedDial } from './src/browser/seal.ts'; export { parseToken } from './src/auth/token.ts';`;
 
 let bundle: Uint8Array;
 

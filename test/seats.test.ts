@@ -1,6 +1,6 @@
 /**
- * Leaves that go on in the seat of one before: what many visits leave behind is that of few. Rules and states: src/replica/own-seat.ts,
- * src/replica/seats.ts; under faults the simulator has them (profile `visits`).
+ * Leaves that go on in the seat of one before: what many visits leave behind is that of few. Rules and states: src/replica/own-writer-id.ts,
+ * src/replica/writer-ids.ts; under faults the simulator has them (profile `visits`).
  */
 import { describe, expect, it } from 'vitest';
 import { MemoryStore } from '../crdts/memory.ts';

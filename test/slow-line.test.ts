@@ -2,8 +2,8 @@
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { open as openInPage } from '../src/browser/open.ts';
 import { Presence } from '../src/documents/presence.ts';
-import type { Connection } from '../src/edges/transport/contract.ts';
-import type * as Ws from '../src/edges/transport/ws.ts';
+import type { Connection } from '../src/transport/contract.ts';
+import type * as Ws from '../src/transport/ws.ts';
 import { generateKey, open, type OpenOptions, type Store } from '../src/index.ts';
 import { encodeMessage } from '../src/protocol/codec.ts';
 import { SimulatedLine, webSocketOver } from './support/simulated-line.ts';
@@ -11,7 +11,7 @@ import { World } from './support/wire.ts';
 
 let line: SimulatedLine;
 
-vi.mock('../src/edges/transport/ws.ts', async (original) => {
+vi.mock('../src/transport/ws.ts', async (original) => {
   const ws = await original<typeof Ws>();
   const dialWebSocket: SimulatedLine['dial'] = (...args) => line.dial(...args);
   const attachSyncServer: typeof ws.attachSyncServer = (server, options) => {

@@ -18,8 +18,8 @@ import {
   parseTraceparent,
   readTraceContext,
   traceContextBytes,
-} from '../src/edges/observe/trace-context.ts';
-import { openSpans } from '../src/edges/observe/spans.ts';
+} from '../src/telemetry/trace-context.ts';
+import { openSpans } from '../src/telemetry/spans.ts';
 import { generateKey, type Logger, type OpenOptions, type Store } from '../src/index.ts';
 import { afterEachTidy, openStore, until } from './support/stores.ts';
 

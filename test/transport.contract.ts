@@ -1,11 +1,6 @@
 /** What every transport must do, written once: run it over each with `transportContract(name, open)`. */
 import { afterEach, describe, expect, test } from 'vitest';
-import {
-  BUFFER_BYTES_MAX,
-  type Connection,
-  type DialOnce,
-  MESSAGE_BYTES_MAX,
-} from '../src/edges/transport/contract.ts';
+import { BUFFER_BYTES_MAX, type Connection, type DialOnce, MESSAGE_BYTES_MAX } from '../src/transport/contract.ts';
 
 export interface OpenedTransport {
   readonly dial: DialOnce;

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { afterEach, describe, expect, test, vi } from 'vitest';
 import { WebSocket } from 'ws';
 import { open as openPage } from '../src/browser/open.ts';
-import { memoryStorage } from '../src/edges/storage/memory.ts';
+import { memoryStorage } from '../src/storage/memory.ts';
 import { generateKey, open, type OpenOptions, type Store } from '../src/index.ts';
 import { eventually } from './support/eventually.ts';
 import { FakeLocks } from './support/locks.ts';

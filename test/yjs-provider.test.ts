@@ -7,7 +7,7 @@ import { concat } from '../crdts/bytes.ts';
 import { DocumentLog } from '../crdts/document-log.ts';
 import { document } from '../src/documents/automerge.ts';
 import { HearsayProvider, type ProviderOptions } from '../src/documents/yjs.ts';
-import { documentsAt } from '../src/edges/documents.ts';
+import { documentsAt } from '../src/http/document-reader.ts';
 import type { Store } from '../src/index.ts';
 import { startProxy } from './support/proxy.ts';
 import { afterEachTidy, later, openStore, until } from './support/stores.ts';

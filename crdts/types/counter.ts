@@ -16,7 +16,7 @@
  * chain that appears twice (a restored copy beside later events) counts once, by its greatest totals. It is extended only
  * by the actor that began it. When a total would leave the safe integers, a further chain is begun beside it.
  *
- * A mark may be dropped only by a rule of its own (src/sync/marks.ts): not before every actor it names was heard.
+ * A mark may be dropped only by a rule of its own (src/sync/reset-tombstones.ts): not before every actor it names was heard.
  *
  * Sources: Shapiro et al. (2011), §3.1 (PN-counter); the marks are ours, checked by the counter model (docs/decisions/0004).
  */

@@ -3,7 +3,7 @@ import { HearsayError } from '../../crdts/error.ts';
 import { checkHeld } from '../cluster/grants.ts';
 import { check, hasMethods } from '../node/checks.ts';
 import { checkName, checkOptionNames, checkShared, type Config, type OpenOptions } from '../node/options.ts';
-import type { Token } from '../edges/trust/token.ts';
+import type { Token } from '../auth/token.ts';
 
 const DEFAULT_NAME = 'hearsay';
 

@@ -10,7 +10,7 @@
  * Two tabs may both believe that they lead, for a moment. That does no harm: the database has one owner (indexeddb-frames.ts), the one
  * who took it last; the other finds out with his next commit, and follows.
  */
-import { soon } from '../edges/timers.ts';
+import { soon } from '../system/timers.ts';
 
 /** ms without an answer after which a leader is taken for gone. With locks only one that hangs is silent: it gets longer. */
 const SILENCE_MS = { locks: 5_000, none: 1_200 } as const;

@@ -18,7 +18,7 @@ import { removalsUnder } from '../../crdts/handles.ts';
 import type { Lists } from '../../crdts/list-counts.ts';
 import type { Path } from '../../crdts/path.ts';
 import type { Entry } from '../../crdts/record.ts';
-import { soon } from '../edges/timers.ts';
+import { soon } from '../system/timers.ts';
 import { check, checkHandleOptions } from '../node/checks.ts';
 import { Commit, DURABLE } from '../node/group-commit.ts';
 import { PENDING_BYTES_MAX } from '../node/limits.ts';
@@ -29,7 +29,7 @@ import { Drafting } from '../store/drafting.ts';
 import type { Demand, WritingHost } from '../store/store-host.ts';
 import { intentOf } from './intent.ts';
 import type { Heir, Kept } from './own-writes.ts';
-import type { Marks } from '../edges/storage/rolling-log.ts';
+import type { Marks } from '../storage/indexeddb/rolling-log.ts';
 import { type Done, errorOf, type FromLeader, type Order, type ToLeader } from './tabs.ts';
 import { positions } from '../store/positions.ts';
 

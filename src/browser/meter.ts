@@ -1,8 +1,8 @@
 /**
- * In a page, what src/edges/observe/meter.ts is in a node (rolldown.config.ts puts it there). Nobody scrapes a page: it counts what its own status needs,
+ * In a page, what src/telemetry/meter.ts is in a node (rolldown.config.ts puts it there). Nobody scrapes a page: it counts what its own status needs,
  * and loads no histograms.
  */
-import type { Meter as NodeMeter } from '../edges/observe/meter.ts';
+import type { Meter as NodeMeter } from '../telemetry/meter.ts';
 
 const uncounted = { add(): void {}, observe(): void {} };
 

@@ -1,4 +1,4 @@
-/** What the handles of a page write to: it passes everything on to where the store is at the moment (whereabouts.ts). */
+/** What the handles of a page write to: it passes everything on to where the store is at the moment (tab-coordinator.ts). */
 import type { Edit } from '../../crdts/engine.ts';
 import { HearsayError } from '../../crdts/error.ts';
 import type { Lists } from '../../crdts/list-counts.ts';

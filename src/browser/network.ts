@@ -4,8 +4,8 @@
  * A browser freezes pages in the background, and cuts their connections. What it says of the network, and of the page being shown
  * again, is a hint to dial at once, and nothing more: whether anybody is reached is seen by dialling.
  */
-import type { Connection, DialOnce } from '../edges/transport/contract.ts';
-import { REDIAL_CAP_MS } from '../edges/transport/redial.ts';
+import type { Connection, DialOnce } from '../transport/contract.ts';
+import { REDIAL_CAP_MS } from '../transport/redial.ts';
 import { isCurrent } from '../cluster/membership.ts';
 import { LATE_DIAL_MS } from '../node/dialler.ts';
 import { Mesh, type MeshLink } from '../node/mesh.ts';

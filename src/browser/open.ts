@@ -1,18 +1,18 @@
 /** Opening a store in a page: kept by the browser, connected through WebSockets, and the same store above that. */
 import { sha256 } from '@noble/hashes/sha2.js';
-import { memoryStorage } from '../edges/storage/memory.ts';
+import { memoryStorage } from '../storage/memory.ts';
 import type { Config, OpenOptions } from '../node/options.ts';
 import { Store } from '../store/store.ts';
 import { checkOptions, notInBrowser } from './config.ts';
 import { inspectorOf } from './inspector.ts';
-import type { SealSelf } from '../edges/transport/seal-dialer.ts';
+import type { SealSelf } from '../transport/seal-dialer.ts';
 import { unhex } from '../protocol/terms.ts';
 import { invitedToken, keptToken } from './invitation.ts';
 import { PageNetwork } from './network.ts';
 import { PageStore } from './page-store.ts';
-import type { OpenStore } from './whereabouts.ts';
+import type { OpenStore } from './tab-coordinator.ts';
 import type * as Seal from './seal.ts';
-import type { Surroundings } from '../store/surroundings.ts';
+import type { Surroundings } from '../store/platform.ts';
 import { dialInTheOpen, dialSocket } from './socket.ts';
 
 const randomBytes = (count: number): Uint8Array => crypto.getRandomValues(new Uint8Array(count));

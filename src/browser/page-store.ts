@@ -1,13 +1,13 @@
 /**
- * What an app holds in a page: one store for all tabs. It may be open in this tab or in another one, and moves between them (whereabouts.ts).
+ * What an app holds in a page: one store for all tabs. It may be open in this tab or in another one, and moves between them (tab-coordinator.ts).
  *
  * Always true: handles, watches and sessions go on through a move. What is asked of the store besides is asked where it is.
  */
 import { Handles } from '../../crdts/handles.ts';
 import { endOfPrefix, keyPrefix } from '../../crdts/path.ts';
 import type { ListedToken } from '../cluster/tokens.ts';
-import { type ExportedItem, exportedItems, importItems, type ImportResult } from '../copies/export.ts';
-import { syncUrl } from '../edges/transport/sync-url.ts';
+import { type ExportedItem, exportedItems, importItems, type ImportResult } from '../backup/export.ts';
+import { syncUrl } from '../transport/sync-url.ts';
 import { checkPresence } from '../node/checks.ts';
 import type { Config } from '../node/options.ts';
 import type { Replication, Write } from '../node/write.ts';
@@ -31,7 +31,7 @@ import { notInBrowser } from './config.ts';
 import { until } from './following.ts';
 import { inspectorBy } from './inspector.ts';
 import { PageWatch } from './page-watch.ts';
-import { type OpenStore, Whereabouts } from './whereabouts.ts';
+import { type OpenStore, Whereabouts } from './tab-coordinator.ts';
 
 /** What a store shows to those who use it. */
 type Shown = { readonly [Name in keyof Store]: unknown };

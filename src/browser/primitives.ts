@@ -1,5 +1,5 @@
 /**
- * The primitives of cryptography (edges/trust/primitives.ts) in a web page, in plain JavaScript: pages that came over HTTP from
+ * The primitives of cryptography (auth/primitives.ts) in a web page, in plain JavaScript: pages that came over HTTP from
  * another machine have no `crypto.subtle`. All pages have `crypto.getRandomValues`.
  *
  * The packages are bundled into what is published, so nobody has to install them.
@@ -16,7 +16,7 @@ import { hkdf } from '@noble/hashes/hkdf.js';
 import { hmac } from '@noble/hashes/hmac.js';
 import { sha256 } from '@noble/hashes/sha2.js';
 import { concat } from '../../crdts/bytes.ts';
-import { type Primitives, TAG_BYTES } from '../edges/trust/primitives.ts';
+import { type Primitives, TAG_BYTES } from '../auth/primitives.ts';
 
 const encoder = new TextEncoder();
 

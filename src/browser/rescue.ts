@@ -12,8 +12,8 @@
  * Known limit: `localStorage` holds about 5 MB for a site. If the writes do not fit, only the oldest are copied.
  */
 import { fromByteString, toByteString } from '../../crdts/bytes.ts';
-import type { Birth } from '../edges/storage/indexeddb-frames.ts';
-import { soon } from '../edges/timers.ts';
+import type { Birth } from '../storage/indexeddb/indexeddb-frames.ts';
+import { soon } from '../system/timers.ts';
 import type { Order } from './tabs.ts';
 
 export interface Rescued {

@@ -1,8 +1,8 @@
-/** The seal (edges/transport/seal.ts) as a web page has it: it dials, and proves a token. */
-import type { DialOnce } from '../edges/transport/contract.ts';
-import * as dialer from '../edges/transport/seal-dialer.ts';
-import type { SealSelf } from '../edges/transport/seal-dialer.ts';
-import { parseToken, type Token } from '../edges/trust/token.ts';
+/** The seal (transport/seal.ts) as a web page has it: it dials, and proves a token. */
+import type { DialOnce } from '../transport/contract.ts';
+import * as dialer from '../transport/seal-dialer.ts';
+import type { SealSelf } from '../transport/seal-dialer.ts';
+import { parseToken, type Token } from '../auth/token.ts';
 import { check } from '../node/checks.ts';
 import { browserPrimitives } from './primitives.ts';
 

@@ -1,10 +1,10 @@
 /**
- * The transport of a page: connections over its own WebSocket, as edges/transport/contract.ts promises them.
+ * The transport of a page: connections over its own WebSocket, as transport/contract.ts promises them.
  *
  * Weakness: a page hears nothing of why it could not connect. A node tells pages that it turns away in a close frame for that reason.
  */
 import { HearsayError } from '../../crdts/error.ts';
-import { CLOSE_STATUS, closed, closeText, endOf } from '../edges/transport/close-frame.ts';
+import { CLOSE_STATUS, closed, closeText, endOf } from '../transport/close-frame.ts';
 import {
   BUFFER_BYTES_MAX,
   type Connection,
@@ -13,12 +13,12 @@ import {
   MESSAGE_BYTES_MAX,
   messageTooLong,
   SUBPROTOCOL,
-} from '../edges/transport/contract.ts';
+} from '../transport/contract.ts';
 
 /** The pause after which a close that the other end does not answer is an end. */
 const CLOSE_TIMEOUT_MS = 1_000;
 
-/** How every message of the handshake begins (edges/transport/handshake-messages.ts), and no other. */
+/** How every message of the handshake begins (transport/handshake-messages.ts), and no other. */
 const isHandshake = ([a, b, c]: Uint8Array): boolean => a === 0x68 && b === 0x73 && c === 0x6c;
 
 /** `dialSocket` for a page without a token: it is told which nodes want one. */

@@ -10,7 +10,7 @@
 import { HearsayError } from '../../crdts/error.ts';
 import type { Dot } from '../../crdts/dot.ts';
 import type { Path } from '../../crdts/path.ts';
-import type { Frame } from '../edges/storage/rolling-log.ts';
+import type { Frame } from '../storage/indexeddb/rolling-log.ts';
 import type { Level } from '../quorum/levels.ts';
 import type { StoreStatus } from '../store/store.ts';
 import type { Intent } from './intent.ts';

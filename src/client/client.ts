@@ -9,7 +9,7 @@
  * library, exactly (bigints, dates, bytes). Errors are `ClientError`, with the codes of docs/ERRORS.md; aborted calls throw
  * the reason of their signal.
  */
-import { fromAnswer, type Json, toJson } from '../edges/http/json.ts';
+import { fromAnswer, type Json, toJson } from '../http/json.ts';
 import type { Storable, Value } from '../../crdts/value.ts';
 import type {
   BucketDigests,

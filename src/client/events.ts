@@ -2,7 +2,7 @@
  * Server-sent events as they come in (the HTML standard's text/event-stream), with a limit on the size of one. What a
  * stream says by silence, and when to begin again, is its reader's affair (watch.ts).
  */
-import type { Json } from '../edges/http/json.ts';
+import type { Json } from '../http/json.ts';
 import { ClientError, parseObject } from './http.ts';
 
 export interface ServerEvent {

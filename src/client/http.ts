@@ -7,8 +7,8 @@
  * node it was given for, and to nobody a redirect names.
  */
 import { HearsayError } from '../../crdts/error.ts';
-import type { Json } from '../edges/http/json.ts';
-import { reasonOf } from '../edges/network-reason.ts';
+import type { Json } from '../http/json.ts';
+import { reasonOf } from '../system/network-reason.ts';
 
 /** What is needed of `fetch`. */
 export type Fetch = (url: string, init: FetchInit) => Promise<FetchResponse>;

@@ -32,7 +32,7 @@ export type {
   VerifyReport,
   WaitsFor,
 } from '../inspect/reports.ts';
-export { fromJson, type Json, parseJson, toJson } from '../edges/http/json.ts';
+export { fromJson, type Json, parseJson, toJson } from '../http/json.ts';
 export type { Value } from '../../crdts/value.ts';
 export type * from './shapes.ts';
 export type { Storable } from '../../crdts/value.ts';

@@ -2,7 +2,7 @@
  * Handles on what lives on a node, as the library has them (crdts/handles.ts), each call a request: reads are promises,
  * and what a write returns resolves once it is durable there, and with `w` on so many members.
  */
-import { fromAnswer, type Json, toJson } from '../edges/http/json.ts';
+import { fromAnswer, type Json, toJson } from '../http/json.ts';
 import { itemsOfFields } from '../../crdts/list-fields.ts';
 import type { Storable, Value } from '../../crdts/value.ts';
 import type { Copies, Level, ListedField, Page, StoredDocument, Thing, TypeName, Written } from './shapes.ts';

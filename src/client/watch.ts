@@ -9,7 +9,7 @@
  * twice, as in docs/HTTP.md. An event stream is read no faster than its reader reads. A browser's WebSocket cannot be held
  * back: what is received and not read has a limit, and behind it the connection is given up and resumed.
  */
-import { fromAnswer, type Json } from '../edges/http/json.ts';
+import { fromAnswer, type Json } from '../http/json.ts';
 import type { Value } from '../../crdts/value.ts';
 import type { TypeName } from './shapes.ts';
 import { eventsOf, type ServerEvent } from './events.ts';

@@ -1,7 +1,7 @@
 /**
  * Tokens, as the cluster remembers them: which were revoked, and, for people, which were made.
  *
- * Members need to store nothing to verify a token (src/edges/trust/token.ts); so what is kept are two kinds of records of the
+ * Members need to store nothing to verify a token (src/auth/token.ts); so what is kept are two kinds of records of the
  * store itself, replicated to all members and to no leaf. A revocation is as current as the clocks are: a member that is cut
  * off takes the token until it hears of it. Nothing secret is among them.
  *

@@ -15,7 +15,7 @@
  */
 import type { Marker } from '../../crdts/chunk-path.ts';
 import { type Chunk, DocumentLog } from '../../crdts/document-log.ts';
-import { idle, soon, type Timer } from '../edges/timers.ts';
+import { idle, soon, type Timer } from '../system/timers.ts';
 import type { Write } from '../node/write.ts';
 import type { Watch } from '../store/watch.ts';
 import { bytesOf, CHUNKS_MAX, chunksToMerge, isWasteful } from './compaction.ts';

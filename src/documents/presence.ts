@@ -17,7 +17,7 @@ import { HearsayError } from '../../crdts/error.ts';
 import { keyPrefix } from '../../crdts/path.ts';
 import { decodeValue, encodeValue } from '../../crdts/types/register.ts';
 import type { Storable, Value } from '../../crdts/value.ts';
-import { idle, type Timer } from '../edges/timers.ts';
+import { idle, type Timer } from '../system/timers.ts';
 import { PRESENCE_BYTES_MAX } from '../protocol/messages.ts';
 import type { PresenceWord } from '../protocol/terms.ts';
 

@@ -7,7 +7,7 @@
  * event either, and is stored as it is.
  */
 import * as Y from 'yjs';
-import { applyPending } from '../edges/yjs-pending.ts';
+import { applyPending } from '../system/yjs-pending.ts';
 import type { Library, Rest } from './library.ts';
 
 /** After this many updates in one turn, encoding the difference once is faster than encoding each. */

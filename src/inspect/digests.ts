@@ -1,6 +1,6 @@
 /**
  * Are two stores equal, record by record? For replicas whose clocks are equal and whose contents are not, which nothing but
- * a damaged disk or a bug brings about; clocks do not help there. As the guard does it (src/healing/guard.ts): sums over
+ * a damaged disk or a bug brings about; clocks do not help there. As the guard does it (src/repair/guard.ts): sums over
  * 256 buckets of paths, then the records of those that differ, each with a digest of its live dots.
  *
  * Reads the whole store, a few milliseconds at a time; records with a time to live do not count, since replicas remove them
@@ -9,7 +9,7 @@
 import { hex } from '../protocol/terms.ts';
 import { PATHS_END } from '../../crdts/engine.ts';
 import { endOfPrefix, type Path } from '../../crdts/path.ts';
-import { bucketOf, Fingerprint, PATH_BUCKETS } from '../healing/fingerprint.ts';
+import { bucketOf, Fingerprint, PATH_BUCKETS } from '../repair/fingerprint.ts';
 import type { BucketDigests, PageOptions, RecordDigest, RecordDigests } from './reports.ts';
 import { clockHash } from './clocks.ts';
 import { LIMIT_MAX, pathOfToken, pathToken, placeOf } from './place.ts';

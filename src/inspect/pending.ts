@@ -1,10 +1,10 @@
 /**
  * What is every delete still remembered for, and for whom? One item for each ghost and each counter's mark held here, with
- * what it waits for, in the words of the rule that keeps it (src/sync/ghosts.ts).
+ * what it waits for, in the words of the rule that keeps it (src/sync/tombstones.ts).
  */
 import type { Dot } from '../../crdts/dot.ts';
-import type { Wait } from '../sync/ghosts.ts';
-import type { MayWrite } from '../sync/marks.ts';
+import type { Wait } from '../sync/tombstones.ts';
+import type { MayWrite } from '../sync/reset-tombstones.ts';
 import { unreachable } from '../protocol/unreachable.ts';
 import type { PageOptions, PendingDelete, PendingDeletes, WaitsFor } from './reports.ts';
 import { dotOfToken, dotToken, LIMIT_DEFAULT, placeOf } from './place.ts';

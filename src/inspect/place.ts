@@ -4,7 +4,7 @@
  */
 import { hex, unhex } from '../protocol/terms.ts';
 import { fromByteString, toByteString } from '../../crdts/bytes.ts';
-import { readStored } from '../../crdts/damage.ts';
+import { readStored } from '../../crdts/corruption.ts';
 import { type Actor, type Dot, formatDot, parseActor } from '../../crdts/dot.ts';
 import { HearsayError } from '../../crdts/error.ts';
 import {

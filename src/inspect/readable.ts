@@ -9,7 +9,7 @@ import { HearsayError } from '../../crdts/error.ts';
 import type { Path } from '../../crdts/path.ts';
 import type { Row } from '../../crdts/record.ts';
 import type { Key, OrderedStore, RangeOptions } from '../../crdts/store.ts';
-import { isLegible } from './damage.ts';
+import { isLegible } from './corruption.ts';
 
 export interface ReadableRange {
   readonly start: Path;

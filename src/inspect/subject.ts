@@ -2,7 +2,7 @@
  * What is looked into: a replica, as far as the questions of this folder need it, and names for people.
  *
  * The answers are made of the very functions that decide: the types' own reading (crdts/types), the ghosts' own condition
- * (src/sync/ghosts.ts), the clocks that peers have told. Nothing here decides anything a second time, and nothing writes.
+ * (src/sync/tombstones.ts), the clocks that peers have told. Nothing here decides anything a second time, and nothing writes.
  */
 import type { PeerReport } from '../protocol/terms.ts';
 import { type Actor, type Dot, formatActor, formatDot } from '../../crdts/dot.ts';
@@ -10,7 +10,7 @@ import type { Engine } from '../../crdts/engine.ts';
 import type { Path } from '../../crdts/path.ts';
 import type { Entry } from '../../crdts/record.ts';
 import { AHEAD_MAX_MS, type Timestamp, wallMsOf } from '../../crdts/timestamp.ts';
-import type { Wait } from '../sync/ghosts.ts';
+import type { Wait } from '../sync/tombstones.ts';
 import type { PeerClock } from '../sync/peer-clock.ts';
 import type { Identity } from '../cluster/identity.ts';
 import type { NamedDot } from './reports.ts';

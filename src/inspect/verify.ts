@@ -1,7 +1,7 @@
 /**
  * Verify: reads everything that a store holds, and holds its parts against each other. It changes nothing.
  *
- * A disk that rots does not say so. What it has spoilt is noticed by whoever reads it, or by the scrub (src/healing/guard.ts),
+ * A disk that rots does not say so. What it has spoilt is noticed by whoever reads it, or by the scrub (src/repair/guard.ts),
  * which takes hours for a large store and heals without asking. This says at once what is damaged, and what that means.
  *
  *     records ──▶ readable? its events seen by the clock, in the dot index, among the ghosts, in the expiry index?
@@ -13,10 +13,10 @@
  * whoever drives the generator may pause between any two; what it remembers is bounded (`FINDINGS_MAX`).
  *
  * Weakness: payload bytes that were changed into others that make sense show in the fingerprint alone, and nobody can tell
- * from one copy which record it is (a repair can, with a peer's: src/healing/mending.ts). Dots that are in the clock and held nowhere were replaced or forgotten, as far as a single
+ * from one copy which record it is (a repair can, with a peer's: src/repair/record-repair.ts). Dots that are in the clock and held nowhere were replaced or forgotten, as far as a single
  * replica can tell; where their record has vanished with its index entries, the fingerprint shows it too.
  */
-import { damageOf } from './damage.ts';
+import { damageOf } from './corruption.ts';
 import { hex } from '../protocol/terms.ts';
 import { fromByteString } from '../../crdts/bytes.ts';
 import type { Clock } from '../../crdts/clock.ts';
@@ -29,7 +29,7 @@ import { type Entry, expiryOf, type Row } from '../../crdts/record.ts';
 import { dotOfKey, keyOfDot } from '../../crdts/records.ts';
 import type { Key, OrderedStore } from '../../crdts/store.ts';
 import { endOfKeys } from '../../crdts/stored-map.ts';
-import { Fingerprint } from '../healing/fingerprint.ts';
+import { Fingerprint } from '../repair/fingerprint.ts';
 import { IDENTITY_KEY } from '../cluster/identity.ts';
 import { KEY_SPACES } from '../sync/key-spaces.ts';
 import type { VerifyFinding, VerifyProgress, VerifyReport } from './reports.ts';

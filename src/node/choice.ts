@@ -7,7 +7,7 @@
  *
  * Always true: whom people have named to join is wanted; a leaf wants a few members, and tries no more.
  */
-import type { Timers } from '../edges/timers.ts';
+import type { Timers } from '../system/timers.ts';
 import { type KnownNode, MemberList } from './member-list.ts';
 import { type Candidate, CHOSEN_COUNT, neighboursOf, neighboursOfLeaf } from './neighbours.ts';
 import { isDoubtful, type Target } from './target.ts';

@@ -15,9 +15,9 @@
  * `HELLO_TIMEOUT_MS`; a round tries each address once, and at most `ADDRESSES_MAX`.
  */
 import { HearsayError } from '../../crdts/error.ts';
-import type { Timers } from '../edges/timers.ts';
-import type { Connection, Dial, DialOnce } from '../edges/transport/contract.ts';
-import { isRefusal } from '../edges/transport/redial.ts';
+import type { Timers } from '../system/timers.ts';
+import type { Connection, Dial, DialOnce } from '../transport/contract.ts';
+import { isRefusal } from '../transport/redial.ts';
 import { type Attempt, IDLE, isDoubtful, type Target } from './target.ts';
 
 /** Attempts at once. More: a burst of packets that a small router drops; fewer: a large cluster comes together later. */

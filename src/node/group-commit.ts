@@ -13,9 +13,9 @@
  */
 import type { HearsayError } from '../../crdts/error.ts';
 import type { Path } from '../../crdts/path.ts';
-import type { Meter } from '../edges/observe/meter.ts';
-import type { Storage } from '../edges/storage/contract.ts';
-import { soon } from '../edges/timers.ts';
+import type { Meter } from '../telemetry/meter.ts';
+import type { Storage } from '../storage/contract.ts';
+import { soon } from '../system/timers.ts';
 import type { Now } from '../protocol/terms.ts';
 import type { ReplicaCore } from '../replica/contract.ts';
 import { COMMITS_MAX, SEAL_EARLY_MS_MIN, SLOW_DISK_RATIO } from './limits.ts';

@@ -22,11 +22,11 @@
 import { HearsayError } from '../../crdts/error.ts';
 import { Choice } from './choice.ts';
 import { Dialler } from './dialler.ts';
-import { processTimers, type Timers } from '../edges/timers.ts';
-import type { Connection, DialOnce } from '../edges/transport/contract.ts';
-import { ended, isRefusal, kicked, opened } from '../edges/transport/redial.ts';
+import { processTimers, type Timers } from '../system/timers.ts';
+import type { Connection, DialOnce } from '../transport/contract.ts';
+import { ended, isRefusal, kicked, opened } from '../transport/redial.ts';
 import type { Expected } from '../replica/meeting.ts';
-import { syncUrls } from '../edges/transport/sync-url.ts';
+import { syncUrls } from '../transport/sync-url.ts';
 import type { KnownNode } from './member-list.ts';
 import { type Attempt, isDoubtful, statusOf, type Target, type TargetStatus } from './target.ts';
 import { Targets, TARGETS_MAX } from './targets.ts';

@@ -1,7 +1,7 @@
 /** What keeps a store connected: peers.ts for a process of Node, the browser build for a page. */
-import type { Sighting } from '../edges/discovery/contract.ts';
+import type { Sighting } from '../discovery/contract.ts';
 import type { MeshStatus } from './mesh.ts';
-import type { DiscoveryStatus } from '../edges/discovery/contract.ts';
+import type { DiscoveryStatus } from '../discovery/contract.ts';
 import type { Node } from './node.ts';
 import type { Config } from './options.ts';
 

@@ -4,10 +4,10 @@
  */
 import { PATH_BYTES_MAX } from '../../crdts/path.ts';
 import { type DETECTOR_PRESETS, type DetectorOptions, detectorOptions } from '../cluster/detector.ts';
-import type { Durability, Storage } from '../edges/storage/contract.ts';
-import { syncUrl } from '../edges/transport/sync-url.ts';
-import type { ClusterKey } from '../edges/trust/key.ts';
-import type { Token } from '../edges/trust/token.ts';
+import type { Durability, Storage } from '../storage/contract.ts';
+import { syncUrl } from '../transport/sync-url.ts';
+import type { ClusterKey } from '../auth/key.ts';
+import type { Token } from '../auth/token.ts';
 import type { JournalBounds } from '../inspect/journal.ts';
 import { NAME_CHARS_MAX } from '../protocol/messages.ts';
 import type { Pace, Role } from '../protocol/terms.ts';

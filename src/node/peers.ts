@@ -13,15 +13,15 @@
 import { unhex } from '../protocol/terms.ts';
 import { networkInterfaces } from 'node:os';
 import type { Config } from './options.ts';
-import { ownUrls } from '../edges/discovery/addresses.ts';
-import type { Discovery, Sighting } from '../edges/discovery/contract.ts';
-import { type Machine, watchMachine } from '../edges/discovery/machine.ts';
-import { Seeker } from '../edges/discovery/seeker.ts';
-import type { Connection, DialOnce } from '../edges/transport/contract.ts';
-import type { joinSwarm } from '../edges/transport/hyperswarm.ts';
-import { REDIAL_CAP_MS } from '../edges/transport/redial.ts';
-import { SealListener, type SealSelf, sealAsDialer, sealedDial, unsealed } from '../edges/transport/seal.ts';
-import { dialWebSocket } from '../edges/transport/ws.ts';
+import { ownUrls } from '../discovery/addresses.ts';
+import type { Discovery, Sighting } from '../discovery/contract.ts';
+import { type Machine, watchMachine } from '../discovery/machine.ts';
+import { Seeker } from '../discovery/seeker.ts';
+import type { Connection, DialOnce } from '../transport/contract.ts';
+import type { joinSwarm } from '../transport/hyperswarm.ts';
+import { REDIAL_CAP_MS } from '../transport/redial.ts';
+import { SealListener, type SealSelf, sealAsDialer, sealedDial, unsealed } from '../transport/seal.ts';
+import { dialWebSocket } from '../transport/ws.ts';
 import { LATE_DIAL_MS } from './dialler.ts';
 import type { Logger } from './logger.ts';
 import { Mesh, type MeshLink } from './mesh.ts';
@@ -160,7 +160,7 @@ export class Peers implements Network {
     const { key, discovery } = this.#config;
     if (key === null) return;
     // Loaded when it is wanted: apps that embed a leaf need no multicast.
-    const { openMdns } = await import('../edges/discovery/mdns.ts');
+    const { openMdns } = await import('../discovery/mdns.ts');
     this.#discovery = openMdns({
       port: discovery?.port,
       tag: tagOf(key.discoveryTag),
@@ -221,7 +221,7 @@ export class Peers implements Network {
   async joinSwarm(): Promise<void> {
     const { swarm, key } = this.#config;
     if (swarm === null || key === null) return;
-    const { joinSwarm: join } = await import('../edges/transport/hyperswarm.ts');
+    const { joinSwarm: join } = await import('../transport/hyperswarm.ts');
     this.#swarm = await join({
       secret: key.sealPsk,
       ...(swarm.bootstrap !== undefined && { bootstrap: swarm.bootstrap }),

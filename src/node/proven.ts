@@ -1,6 +1,6 @@
 import type { Proven } from '../cluster/grants.ts';
-import type { Connection } from '../edges/transport/contract.ts';
-import type { SealedConnection } from '../edges/transport/sealed.ts';
+import type { Connection } from '../transport/contract.ts';
+import type { SealedConnection } from '../transport/sealed.ts';
 import { hex } from '../protocol/terms.ts';
 
 /** Who the other end of a sealed connection has proven to be; undefined of one in the open. */

@@ -10,8 +10,8 @@
  * Whom nobody but the member list knows of, and with whom there was no link yet, is *doubtful*: that list may name thousands that
  * never were (member-list.ts).
  */
-import type { Connection, Dial } from '../edges/transport/contract.ts';
-import { NEVER_DIALLED, type Redial } from '../edges/transport/redial.ts';
+import type { Connection, Dial } from '../transport/contract.ts';
+import { NEVER_DIALLED, type Redial } from '../transport/redial.ts';
 import { AddressBook, type AddressSource } from './address-book.ts';
 
 export type Phase =

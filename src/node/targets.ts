@@ -7,7 +7,7 @@
  *
  * Always true: a target that nobody names is none; this node itself is none.
  */
-import type { Timers } from '../edges/timers.ts';
+import type { Timers } from '../system/timers.ts';
 import { ADDRESSES_MAX, type AddressSource } from './address-book.ts';
 import { pairRank } from './neighbours.ts';
 import { OwnAddresses } from './own-addresses.ts';

@@ -2,7 +2,7 @@
  * Everybody's turn: what reads or writes much is a generator that yields every few milliseconds, and here is what happens then. Else
  * one request would keep all others waiting, and a node whose event loop stands still looks dead to its peers.
  */
-import { soon } from '../edges/timers.ts';
+import { soon } from '../system/timers.ts';
 
 /** Resolves in the next turn of the event loop, when what had come by now has been seen to. */
 export const nextTurn = (): Promise<void> => new Promise((resolve) => soon(resolve));

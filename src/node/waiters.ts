@@ -6,7 +6,7 @@
  *
  * Always true: whoever waits no more is forgotten, with his timer and his listener.
  */
-import type { Timer } from '../edges/timers.ts';
+import type { Timer } from '../system/timers.ts';
 
 export interface WaitOptions {
   /** ms to wait at most; default: for ever. */

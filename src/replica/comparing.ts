@@ -14,7 +14,7 @@ import { Clock } from '../../crdts/clock.ts';
 import { hashOf } from '../../crdts/hashed-clock.ts';
 import type { Ask, Entries, Hello } from '../protocol/messages.ts';
 import { HearsayError } from '../../crdts/error.ts';
-import { bucketDigest, entriesFor, isInBuckets } from '../healing/digest.ts';
+import { bucketDigest, entriesFor, isInBuckets } from '../repair/digest.ts';
 import type { Core, Now } from '../sync/core.ts';
 import { checkAhead, checkGaps, readClock, readWholeClock } from '../sync/leaf-clocks.ts';
 import { decodeClock, encodeClock, type Link } from '../sync/link.ts';

@@ -4,8 +4,8 @@
  *     a record changes     → so does the fingerprint: the running sum over all live dots
  *     now and then         → a link that has nothing else to say tells its peer the hash of its clock, and the fingerprint
  *     clocks differ        → the link ends: the two meet again, and compare clocks anew
- *     fingerprints differ  → the guard's alarm (src/healing/guard.ts): events were lost here or there
- *     events were lost     → the sum is made anew from the records, and by how much it was wrong is noted (src/healing/mending.ts)
+ *     fingerprints differ  → the guard's alarm (src/repair/guard.ts): events were lost here or there
+ *     events were lost     → the sum is made anew from the records, and by how much it was wrong is noted (src/repair/record-repair.ts)
  *
  * Fingerprints are compared only between members, without residue that is still to come, and while no round is under way. Else
  * equal clocks do not mean equal contents.
@@ -16,13 +16,13 @@
 import type { Path } from '../../crdts/path.ts';
 import type { Row, SentRecord } from '../../crdts/record.ts';
 import type { Key } from '../../crdts/store.ts';
-import { Fingerprint } from '../healing/fingerprint.ts';
-import { Guard } from '../healing/guard.ts';
-import { Mending } from '../healing/mending.ts';
-import { damageOf } from '../inspect/damage.ts';
+import { Fingerprint } from '../repair/fingerprint.ts';
+import { Guard } from '../repair/guard.ts';
+import { Mending } from '../repair/record-repair.ts';
+import { damageOf } from '../inspect/corruption.ts';
 import type { Check } from '../protocol/messages.ts';
 import { type Core, jittered, type Now } from '../sync/core.ts';
-import type { Ghosts } from '../sync/ghosts.ts';
+import type { Ghosts } from '../sync/tombstones.ts';
 import type { Link } from '../sync/link.ts';
 import type { Sender } from '../sync/sender.ts';
 import { hashBytes, isHashOf } from './comparing.ts';

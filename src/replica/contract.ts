@@ -48,7 +48,7 @@ import type { MemberParts } from './member-parts.ts';
 import type { ClockTrouble } from './wall-clock.ts';
 
 export interface ReplicaOptions extends IdentityOptions {
-  /** `refuseDamaged`: throws where what is missing may be there, and cannot be read (src/edges/storage/contract.ts). */
+  /** `refuseDamaged`: throws where what is missing may be there, and cannot be read (src/storage/contract.ts). */
   readonly store: OrderedStore & { readonly refuseDamaged?: () => void };
   /** A collision-resistant hash of at least 16 bytes, such as the first half of SHA-256; for the fingerprint. What it gives is read before the next call. */
   readonly hash: (bytes: Uint8Array) => Uint8Array;

@@ -22,7 +22,7 @@ import { decodeValue, encodeValue } from '../../crdts/types/register.ts';
 import type { Key } from '../../crdts/store.ts';
 import { bothOf, eitherOf, holdsAll, type Prefixes } from '../cluster/prefixes.ts';
 import type { Core, Now } from '../sync/core.ts';
-import type { Dues } from '../sync/dues.ts';
+import type { Dues } from '../sync/replication-backlog.ts';
 import type { Link } from '../sync/link.ts';
 
 /** Of a leaf: each is looked at for every record, here and at members. */

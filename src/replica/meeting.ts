@@ -25,7 +25,7 @@ import type { Comparing } from './comparing.ts';
 import type { ClusterState } from './joining.ts';
 import type { Leaves } from './leaves.ts';
 import type { Reach } from './reach.ts';
-import type { Verdicts } from './verdicts.ts';
+import type { Verdicts } from './liveness.ts';
 
 /** Prefixes of a leaf: each is held against every path that may go there. An honest one has 100, and that of the store's own records. */
 const INTERESTS_MAX = 101;

@@ -7,7 +7,7 @@ import { Clock } from '../../crdts/clock.ts';
 import type { Dot } from '../../crdts/dot.ts';
 import { notEverywhere } from '../quorum/session.ts';
 import type { Core } from '../sync/core.ts';
-import type { Ghosts } from '../sync/ghosts.ts';
+import type { Ghosts } from '../sync/tombstones.ts';
 import type { Roster } from './roster.ts';
 
 /**

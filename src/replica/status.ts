@@ -11,8 +11,8 @@ import type { Journal } from '../inspect/journal.ts';
 import type { Subject } from '../inspect/subject.ts';
 import type { Requests } from '../quorum/requests.ts';
 import type { Core } from '../sync/core.ts';
-import type { Dues } from '../sync/dues.ts';
-import type { Ghosts, Other } from '../sync/ghosts.ts';
+import type { Dues } from '../sync/replication-backlog.ts';
+import type { Ghosts, Other } from '../sync/tombstones.ts';
 import type { Link } from '../sync/link.ts';
 import { hashBytes } from './comparing.ts';
 import type { Contents } from './contents.ts';
@@ -20,7 +20,7 @@ import type { MemberReport, ReplicaMeasures, ReplicaStatus } from './contract.ts
 import type { Counts } from './counts.ts';
 import type { OwnEvents } from './own-events.ts';
 import type { RemovalNotes } from './removal-notes.ts';
-import type { Verdicts } from './verdicts.ts';
+import type { Verdicts } from './liveness.ts';
 import type { WallClock } from './wall-clock.ts';
 
 export interface StatusParts {

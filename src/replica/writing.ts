@@ -4,7 +4,7 @@
  *
  * A run has no actor before its first write. That write begins with an event that says whose actor it is
  * (src/cluster/identity.ts), so every dot belongs to a node that is known. It is a new actor, so no dot is ever used twice. Only a leaf may go
- * on under one that was left to it (own-seat.ts).
+ * on under one that was left to it (own-writer-id.ts).
  */
 import type { Actor, Dot } from '../../crdts/dot.ts';
 import type { Edit } from '../../crdts/engine.ts';

@@ -7,7 +7,7 @@
  * themselves, decided again with real dots; nothing can come in between, since a batch is one synchronous call. A batch
  * that reads nothing, as bulk loads do, tries out nothing.
  */
-import { readStored } from '../../crdts/damage.ts';
+import { readStored } from '../../crdts/corruption.ts';
 import type { Dot } from '../../crdts/dot.ts';
 import type { Edit } from '../../crdts/engine.ts';
 import { HearsayError } from '../../crdts/error.ts';

@@ -3,7 +3,7 @@
  * since they compare with the wall clock; but nothing is written then, and a feed tells of what is written. The record is
  * removed a minute or more later (replica/expiry.ts), and by one member alone: too late for whoever shows who is online.
  */
-import { idle, type Timer } from '../edges/timers.ts';
+import { idle, type Timer } from '../system/timers.ts';
 
 /** Looking costs one read of a range that is mostly empty; and this is how late one is told at most, in ms. */
 const LOOK_MS = 250;

@@ -43,11 +43,11 @@ import { pending } from '../inspect/pending.ts';
 import { listElements, listThings, thingsOf, wholeOf } from '../inspect/listing.ts';
 import { LIMIT_DEFAULT, LIMIT_MAX, prefixOf, ValueBudget, VALUES_BYTES } from '../inspect/place.ts';
 import type { Subject } from '../inspect/subject.ts';
-import type { Snapshot } from '../edges/storage/contract.ts';
+import type { Snapshot } from '../storage/contract.ts';
 import { reportOf, type Verified, verify } from '../inspect/verify.ts';
-import { fromBase64Url, toBase64Url } from '../edges/base64url.ts';
+import { fromBase64Url, toBase64Url } from '../system/base64url.ts';
 import { inTurns, nextTurn } from '../node/turns.ts';
-import { PATH_BUCKETS } from '../healing/fingerprint.ts';
+import { PATH_BUCKETS } from '../repair/fingerprint.ts';
 import { decodePosition, encodePosition } from '../replica/feed.ts';
 
 export interface InspectorHost {

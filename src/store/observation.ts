@@ -1,9 +1,9 @@
 /** One look at a store, for its metrics: brings together what the node, its network and its disk say of themselves. */
 import { PENDING_BYTES_MAX } from '../node/limits.ts';
-import { diskUse } from '../edges/observe/disk-use.ts';
-import type { HttpMeter } from '../edges/observe/http-meter.ts';
-import type { Observed } from '../edges/observe/metrics.ts';
-import type { Storage } from '../edges/storage/contract.ts';
+import { diskUse } from '../telemetry/disk-use.ts';
+import type { HttpMeter } from '../telemetry/http-meter.ts';
+import type { Observed } from '../telemetry/metrics.ts';
+import type { Storage } from '../storage/contract.ts';
 import type { Node } from '../node/node.ts';
 import type { PeersStatus } from '../node/network.ts';
 import type { ReplicaStatus } from '../replica/contract.ts';

@@ -5,18 +5,18 @@
  * Always true: from the moment it resolves, whoever comes is answered; after `close` nobody is.
  */
 import { fileURLToPath } from 'node:url';
-import { type Api, createApi } from '../edges/http/api.ts';
-import { refusalOfUpgrade } from '../edges/http/browsers.ts';
-import { readCertificate } from '../edges/http/certificate.ts';
-import type { Files } from '../edges/http/files.ts';
-import { answerWithoutUpgrade, closeHttpServer, createHttpServer, listen } from '../edges/http/server.ts';
-import { watchSockets } from '../edges/http/sockets.ts';
-import { HttpMeter } from '../edges/observe/http-meter.ts';
-import { Invitations } from '../edges/trust/invitation.ts';
-import { attachSyncServer } from '../edges/transport/ws.ts';
+import { type Api, createApi } from '../http/api.ts';
+import { refusalOfUpgrade } from '../http/browsers.ts';
+import { readCertificate } from '../http/certificate.ts';
+import type { Files } from '../http/files.ts';
+import { answerWithoutUpgrade, closeHttpServer, createHttpServer, listen } from '../http/server.ts';
+import { watchSockets } from '../http/sockets.ts';
+import { HttpMeter } from '../telemetry/http-meter.ts';
+import { Invitations } from '../auth/invitation.ts';
+import { attachSyncServer } from '../transport/ws.ts';
 import type { Config, ListenConfig } from '../node/options.ts';
-import type { Served, ServingParts } from './surroundings.ts';
-import type { Connection } from '../edges/transport/contract.ts';
+import type { Served, ServingParts } from './platform.ts';
+import type { Connection } from '../transport/contract.ts';
 
 export interface ServingOptions {
   readonly where: ListenConfig;
@@ -64,6 +64,6 @@ const BUILD = new URL(import.meta.url.endsWith('.ts') ? '../../dist/browser/' : 
 
 /** What it takes is loaded for those who serve an app: the others start sooner without. */
 async function filesIn(dir: string, hasKey: boolean): Promise<Files> {
-  const { Files } = await import('../edges/http/files.ts');
+  const { Files } = await import('../http/files.ts');
   return new Files({ dir, buildDir: fileURLToPath(BUILD), isForAnyHost: hasKey });
 }

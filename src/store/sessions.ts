@@ -7,7 +7,7 @@
  */
 import { NO_BYTES } from '../../crdts/record.ts';
 import { fromByteString, toByteString } from '../../crdts/bytes.ts';
-import { fromBase64Url, toBase64Url } from '../edges/base64url.ts';
+import { fromBase64Url, toBase64Url } from '../system/base64url.ts';
 import { QUORUM_TIMEOUT_MS } from '../node/limits.ts';
 import type { Node } from '../node/node.ts';
 import type { WaitOptions } from '../node/waiters.ts';

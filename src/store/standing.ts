@@ -13,7 +13,7 @@ import type { Node } from '../node/node.ts';
 import { type WaitOptions, Waiters } from '../node/waiters.ts';
 import type { LinkStatus } from '../protocol/terms.ts';
 import type { ReplicaStatus } from '../replica/contract.ts';
-import type { LeafMemory } from './surroundings.ts';
+import type { LeafMemory } from './platform.ts';
 
 export interface LeafStatus {
   /** The user's writes that no member is known to have, including those of earlier runs. A batch counts as one. */

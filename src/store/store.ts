@@ -6,7 +6,7 @@
  * Always true: once it is closed, or has failed, nothing new begins, and whoever waited was told.
  */
 import type { PresenceWord, SyncState } from '../protocol/terms.ts';
-import type { BackupOptions } from '../copies/backup.ts';
+import type { BackupOptions } from '../backup/backup.ts';
 import { type Engine, PATHS_END } from '../../crdts/engine.ts';
 import { HearsayError } from '../../crdts/error.ts';
 import { Handles } from '../../crdts/handles.ts';
@@ -14,9 +14,9 @@ import { endOfPrefix, keyPrefix, keysPrefix, type Path } from '../../crdts/path.
 import { checkPresence } from '../node/checks.ts';
 import type { Replication, Write } from '../node/write.ts';
 import { checkPrefixes, type Config } from '../node/options.ts';
-import { type ExportedItem, exportedItems, type ImportResult, importItems } from '../copies/export.ts';
-import type { Snapshot, Storage } from '../edges/storage/contract.ts';
-import type { Sighting } from '../edges/discovery/contract.ts';
+import { type ExportedItem, exportedItems, type ImportResult, importItems } from '../backup/export.ts';
+import type { Snapshot, Storage } from '../storage/contract.ts';
+import type { Sighting } from '../discovery/contract.ts';
 import { Emitter } from './emitter.ts';
 import type { Inspector } from './inspector.ts';
 import type { Network, PeersStatus } from '../node/network.ts';
@@ -27,12 +27,12 @@ import { Replica } from '../replica/replica.ts';
 import type { Level } from '../quorum/levels.ts';
 import type { Prefixes } from '../cluster/prefixes.ts';
 import type { ListedToken } from '../cluster/tokens.ts';
-import type { Invitation } from '../edges/trust/invitation.ts';
+import type { Invitation } from '../auth/invitation.ts';
 import { checkScope, type Scope } from '../node/scope.ts';
 import { latest } from './latest.ts';
 import { Sessions } from './sessions.ts';
 import { type LeafStatus, Standing } from './standing.ts';
-import type { PortRefusal, Served, Surroundings } from './surroundings.ts';
+import type { PortRefusal, Served, Surroundings } from './platform.ts';
 import { type Demand, StoreHost } from './store-host.ts';
 import { checkWait, checkWriteOptions, Session, View, type WriteOptions } from './view.ts';
 import type { Watch, WatchOptions } from './watch.ts';

@@ -5,7 +5,7 @@
  * Pages are read only while somebody waits for an item, so a slow reader costs no more than its feed's buffer; and only
  * at moments when everything is sealed, so that a page can wait for the one commit that makes all of it durable.
  */
-import { readStored } from '../../crdts/damage.ts';
+import { readStored } from '../../crdts/corruption.ts';
 import { isDamage } from '../../crdts/engine.ts';
 import { HearsayError } from '../../crdts/error.ts';
 import { NO_BYTES } from '../../crdts/record.ts';
@@ -14,8 +14,8 @@ import type { Clock } from '../../crdts/clock.ts';
 import { type Entry, liveEntries } from '../../crdts/record.ts';
 import type { Value } from '../../crdts/value.ts';
 import type { Commit } from '../node/group-commit.ts';
-import { soon } from '../edges/timers.ts';
-import { fromBase64Url, toBase64Url } from '../edges/base64url.ts';
+import { soon } from '../system/timers.ts';
+import { fromBase64Url, toBase64Url } from '../system/base64url.ts';
 import { check, isCount } from '../node/checks.ts';
 import { WATCH_BUFFER_DEFAULT, WATCH_BUFFER_MAX } from '../node/limits.ts';
 import { placeOfDamaged } from '../inspect/place.ts';

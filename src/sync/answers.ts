@@ -21,7 +21,7 @@ import { type Path, PATH_BYTES_MAX } from '../../crdts/path.ts';
 import type { Row, SentRecord } from '../../crdts/record.ts';
 import type { Fetch } from '../protocol/messages.ts';
 import type { Core } from './core.ts';
-import { isBelow } from './floors.ts';
+import { isBelow } from './watermarks.ts';
 import { encodeClock, type Link } from './link.ts';
 import type { Outbox } from './outbox.ts';
 import { sizeOf } from './sizes.ts';

@@ -17,7 +17,7 @@ import { type LeafRights, notPermitted, OPERATIONS } from '../cluster/grants.ts'
 import { isEstablished } from '../cluster/membership.ts';
 import { MESSAGE_BYTES_MAX } from '../protocol/messages.ts';
 import type { Core } from './core.ts';
-import { isBelow } from './floors.ts';
+import { isBelow } from './watermarks.ts';
 import { checkResidue, checkScopes, LEAF_CLOCK_BYTES_MAX } from './leaf-clocks.ts';
 import type { Link } from './link.ts';
 import type { Trust } from './trust.ts';

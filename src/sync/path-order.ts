@@ -5,7 +5,7 @@
  * second for each million; this takes what lies there. The same holds for what is still alive of all that the page has seen.
  *
  * Weakness: a record that has vanished from the disk without a trace is missed by who follows the index (`rowOf`), and not here. The scrub finds it
- * (src/healing/guard.ts).
+ * (src/repair/guard.ts).
  */
 import { type Clock, dotCountOf } from '../../crdts/clock.ts';
 import type { Engine } from '../../crdts/engine.ts';

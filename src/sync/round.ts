@@ -23,7 +23,7 @@ import type { Actor, Dot } from '../../crdts/dot.ts';
 import { type Path, SYSTEM } from '../../crdts/path.ts';
 import { NO_BYTES, type Row, type SentRecord } from '../../crdts/record.ts';
 import { type Core, jittered } from './core.ts';
-import { isBelow } from './floors.ts';
+import { isBelow } from './watermarks.ts';
 import { encodeClock, type Link } from './link.ts';
 import type { Outbox } from './outbox.ts';
 import type { PathOrder } from './path-order.ts';

@@ -5,7 +5,7 @@
  */
 import type { Clock } from '../../crdts/clock.ts';
 import type { Core } from './core.ts';
-import type { Dues } from './dues.ts';
+import type { Dues } from './replication-backlog.ts';
 import type { Link } from './link.ts';
 
 export class SyncMark {

@@ -25,7 +25,7 @@ import { type Path, parsePath } from '../../crdts/path.ts';
 import type { Storable, Value } from '../../crdts/value.ts';
 import { encodeValue } from '../../crdts/types/register.ts';
 import type { AppStore } from '../store/app-store.ts';
-import { toJson } from '../edges/http/json.ts';
+import { toJson } from '../http/json.ts';
 import type { Cluster } from './cluster.ts';
 import { failure, SimulationFailure } from './failure.ts';
 import { type ProfileName, PROFILES } from './profiles.ts';

@@ -158,7 +158,7 @@ function isHealed(cluster: Cluster): boolean {
 
 /**
  * A leaf has heard of an event that all members have lost with their disks, and has handed on what it replaced: that is residue
- * which nobody can melt, and guards do not compare what has residue (src/healing/guard.ts).
+ * which nobody can melt, and guards do not compare what has residue (src/repair/guard.ts).
  */
 function isBlindForGood(cluster: Cluster): boolean {
   return mayKeepResidue(cluster) && insidersOf(cluster).some((node) => cluster.processes.statusOf(node).hasResidue);

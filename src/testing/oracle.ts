@@ -25,7 +25,7 @@ import { EMPTY_ROW, type Entry, expiryOf, readRow, type Row } from '../../crdts/
 import { counterValue } from '../../crdts/types/counter.ts';
 import { NODES } from '../cluster/identity.ts';
 import { verify } from '../inspect/verify.ts';
-import { Fingerprint } from '../healing/fingerprint.ts';
+import { Fingerprint } from '../repair/fingerprint.ts';
 import type { SimulatedDisk } from './disk.ts';
 import { failure } from './failure.ts';
 import { isPathHeld } from './operations.ts';

@@ -6,10 +6,10 @@
 import { MemoryStore } from '../../crdts/memory.ts';
 import type { OrderedStore } from '../../crdts/store.ts';
 import type { HearsayError } from '../../crdts/error.ts';
-import { piecesOf } from '../copies/backup.ts';
-import type { BackupSince } from '../copies/format.ts';
+import { piecesOf } from '../backup/backup.ts';
+import type { BackupSince } from '../backup/format.ts';
 import { IDENTITY_KEY, savedIdentity } from '../cluster/identity.ts';
-import { Building } from '../copies/restore.ts';
+import { Building } from '../backup/restore.ts';
 import { type Backup, SimulatedDisk } from './disk.ts';
 import { failure } from './failure.ts';
 import { cheapHash } from './random.ts';

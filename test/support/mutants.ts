@@ -178,7 +178,7 @@ export const MUTANTS: readonly Mutant[] = [
     without: 'dropped only when every member has them',
     patches: [
       patch(
-        'src/sync/ghosts.ts',
+        'src/sync/tombstones.ts',
         'if (!isKnownTo(others, ghost)) blockedCount++;',
         'if (others === null) blockedCount++;',
       ),
@@ -188,24 +188,34 @@ export const MUTANTS: readonly Mutant[] = [
     rule: 'ghost-known',
     without: 'never dropped while the record has residue',
     patches: [
-      patch('src/sync/ghosts.ts', "if (this.#core.engine.residueOf(row, path) !== null) yield { for: 'residue' };", ''),
+      patch(
+        'src/sync/tombstones.ts',
+        "if (this.#core.engine.residueOf(row, path) !== null) yield { for: 'residue' };",
+        '',
+      ),
     ],
   },
   {
     rule: 'mark-heard',
     without: 'wait until every actor they name was heard',
-    patches: [patch('src/sync/marks.ts', 'for (const { actor } of chains) yield* this.#unheard(actor, heard);', '')],
+    patches: [
+      patch('src/sync/reset-tombstones.ts', 'for (const { actor } of chains) yield* this.#unheard(actor, heard);', ''),
+    ],
   },
   {
     rule: 'mark-chain',
     without: 'stay while a chain that they name is left',
-    patches: [patch('src/sync/marks.ts', "yield { for: 'chain', actor };", 'continue;')],
+    patches: [patch('src/sync/reset-tombstones.ts', "yield { for: 'chain', actor };", 'continue;')],
   },
   {
     rule: 'claim',
     without: 'a clock counts as heard once mine contains it',
     patches: [
-      patch('src/sync/marks.ts', '{ lacking: link.peer.ahead.clone(), known,', '{ lacking: new Clock(), known,'),
+      patch(
+        'src/sync/reset-tombstones.ts',
+        '{ lacking: link.peer.ahead.clone(), known,',
+        '{ lacking: new Clock(), known,',
+      ),
     ],
   },
   {
@@ -213,7 +223,7 @@ export const MUTANTS: readonly Mutant[] = [
     without: 'an ended actor was heard once every member was',
     patches: [
       patch(
-        'src/sync/marks.ts',
+        'src/sync/reset-tombstones.ts',
         'if (member !== identity.node && !nodes.has(member)) yield',
         "if (!nodes.has(node ?? '')) yield",
       ),
@@ -224,7 +234,7 @@ export const MUTANTS: readonly Mutant[] = [
     without: 'drop nothing but what a member says is stable',
     patches: [
       patch(
-        'src/sync/ghosts.ts',
+        'src/sync/tombstones.ts',
         '      this.#askStable(page);\n      return false;',
         "      for (const ghost of page) this.#dropIfFree(ghost, 'vouched');\n      return false;",
       ),
@@ -235,7 +245,7 @@ export const MUTANTS: readonly Mutant[] = [
     without: 'a member vouches for no delete that it keeps itself',
     patches: [
       patch(
-        'src/sync/ghosts.ts',
+        'src/sync/tombstones.ts',
         'isKnownTo(others, dot) && !this.#isKept(dot)',
         'isKnownTo(others, dot) && !this.#isMark(dot)',
       ),
@@ -246,7 +256,7 @@ export const MUTANTS: readonly Mutant[] = [
     without: 'an ended actor of a leaf is heard only with all that the leaf has',
     patches: [
       patch(
-        'src/sync/marks.ts',
+        'src/sync/reset-tombstones.ts',
         "if (node !== null && !this.#hasBrought(actor, nodes)) yield { for: 'leaf', actor, node };",
         '',
       ),
@@ -426,7 +436,7 @@ export const MUTANTS: readonly Mutant[] = [
     without: 'never heals by removing',
     patches: [
       patch(
-        'src/healing/guard.ts',
+        'src/repair/guard.ts',
         "if (differing.length > 0) this.#copying.push({ link, buckets: new Set(differing), at: '' });",
         `for (const [path, row] of [...this.#core.engine.rows('', PATHS_END)]) {
         if (!differing.includes(this.#bucketOf(path))) continue;
@@ -438,7 +448,7 @@ export const MUTANTS: readonly Mutant[] = [
       }`,
       ),
       patch(
-        'src/healing/guard.ts',
+        'src/repair/guard.ts',
         "import type { Core, Now } from '../sync/core.ts';",
         "import type { Core, Now } from '../sync/core.ts';\nimport { Clock } from '../../crdts/clock.ts';",
       ),
@@ -448,13 +458,13 @@ export const MUTANTS: readonly Mutant[] = [
   {
     rule: 'forget-lost',
     without: 'a replica that lost events forgets what it does not hold',
-    patches: [patch('src/healing/guard.ts', '    this.#lost(isRepair);\n', '')],
+    patches: [patch('src/repair/guard.ts', '    this.#lost(isRepair);\n', '')],
     profile: 'rot',
   },
   {
     rule: 'backup-alive',
     without: 'an incremental one tells what is still there',
-    patches: [patch('src/copies/backup.ts', '    yield* alive(engine, since.clock, tally);\n', '')],
+    patches: [patch('src/backup/backup.ts', '    yield* alive(engine, since.clock, tally);\n', '')],
     profile: 'backups',
   },
   {
@@ -472,7 +482,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     rule: 'forget-lost',
     without: 'the scrub finds what a disk has lost, with no alarm',
-    patches: [patch('src/healing/guard.ts', '    if (isScrubDue) this.#pass ??= this.#newPass(null);\n', '')],
+    patches: [patch('src/repair/guard.ts', '    if (isScrubDue) this.#pass ??= this.#newPass(null);\n', '')],
     profile: 'rot',
   },
   {
@@ -627,7 +637,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     rule: 'down-grounds',
     without: 'heartbeats are heard',
-    patches: [patch('src/replica/verdicts.ts', '    this.#detector?.heartbeat(link.info.node, now.monoMs);\n', '')],
+    patches: [patch('src/replica/liveness.ts', '    this.#detector?.heartbeat(link.info.node, now.monoMs);\n', '')],
     profile: 'verdicts',
   },
   {
@@ -763,19 +773,21 @@ export const MUTANTS: readonly Mutant[] = [
   {
     rule: 'whole-seat',
     without: 'who goes on in a seat has all that the member had when it gave it',
-    patches: [patch('src/replica/own-seat.ts', 'if (!isWhole || ', 'if (')],
+    patches: [patch('src/replica/own-writer-id.ts', 'if (!isWhole || ', 'if (')],
     profile: 'visits',
   },
   {
     rule: 'whole-seat',
     without: 'a seat is kept only where all is that its leaf had seen',
-    patches: [patch('src/replica/seats.ts', 'if (link.peer.ahead.isEmpty) ', '')],
+    patches: [patch('src/replica/writer-ids.ts', 'if (link.peer.ahead.isEmpty) ', '')],
     profile: 'visits',
   },
   {
     rule: 'one-seat',
     without: 'a seat is given once',
-    patches: [patch('src/replica/seats.ts', '    this.#left.delete(seat.node);\n    this.#asking', '    this.#asking')],
+    patches: [
+      patch('src/replica/writer-ids.ts', '    this.#left.delete(seat.node);\n    this.#asking', '    this.#asking'),
+    ],
     profile: 'visits',
   },
 ];

@@ -4,10 +4,10 @@
  */
 import type { Key } from '../../crdts/store.ts';
 import { MemoryStore } from '../../crdts/memory.ts';
-import type { LogFiles } from '../../src/edges/storage/log-files.ts';
-import type { LogNote } from '../../src/edges/storage/log-frames.ts';
-import { type Entry, TOMBSTONE } from '../../src/edges/storage/overlay.ts';
-import type { Tree, TreeSnapshot } from '../../src/edges/storage/tree.ts';
+import type { LogFiles } from '../../src/storage/wal/log-files.ts';
+import type { LogNote } from '../../src/storage/wal/log-frames.ts';
+import { type Entry, TOMBSTONE } from '../../src/storage/wal/overlay.ts';
+import type { Tree, TreeSnapshot } from '../../src/storage/wal/tree.ts';
 import type { Random } from '../../src/testing/random.ts';
 
 const SECTOR_BYTES = 64;

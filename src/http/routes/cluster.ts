@@ -1,0 +1,252 @@
+/** The routes about the cluster: how this node stands in it, who is in it, who leaves, and the tokens. */
+import { HearsayError } from '../../../crdts/error.ts';
+import { parseToken, TOKEN_MODES, type TokenMode } from '../../auth/token.ts';
+import { type Answer, type Call, json, type Route } from '../route.ts';
+import {
+  BOOLEAN,
+  COUNT,
+  ID,
+  integer,
+  list,
+  NUMBER,
+  object,
+  oneOf,
+  orNull,
+  type Schema,
+  table,
+  TEXT,
+} from '../schema.ts';
+
+const ROLE = oneOf('member', 'leaf');
+const LINK_STATE = oneOf('hello', 'comparing', 'syncing', 'equal');
+const COUNTS = table(COUNT);
+
+const PEER = object(
+  {
+    state: orNull(oneOf('alive', 'suspect', 'down')),
+    phi: orNull(NUMBER),
+    silenceS: orNull(NUMBER),
+    reason: orNull(TEXT),
+    link: orNull(LINK_STATE),
+    eventsToSend: orNull(COUNT),
+    eventsToReceive: orNull(COUNT),
+    secondsSinceEqual: orNull(NUMBER),
+    bytesSent: COUNT,
+    bytesReceived: COUNT,
+  },
+  { title: 'Peer', description: 'Another member, as it looks from here.' },
+);
+
+const MEMBER = object(
+  {
+    node: ID,
+    name: TEXT,
+    role: ROLE,
+    incarnation: COUNT,
+    status: oneOf('joining', 'up', 'leaving', 'left', 'removed'),
+    addresses: list(TEXT),
+    isSelf: BOOLEAN,
+    isCurrent: BOOLEAN,
+    peer: orNull(PEER),
+  },
+  { title: 'Member' },
+);
+
+const LINK = object(
+  {
+    link: COUNT,
+    state: LINK_STATE,
+    node: orNull(ID),
+    name: orNull(TEXT),
+    role: orNull(ROLE),
+    eventsToSend: COUNT,
+    eventsToReceive: COUNT,
+    bytesSent: COUNT,
+    bytesReceived: COUNT,
+    clockSkewMs: orNull(NUMBER),
+  },
+  { title: 'Link' },
+);
+
+const TARGET = object({
+  node: orNull(ID),
+  state: oneOf('linked', 'dialling', 'waiting', 'idle'),
+  sources: list(TEXT),
+  addresses: list(TEXT),
+  failures: COUNT,
+  lastError: orNull(TEXT),
+  refusal: orNull(TEXT),
+  nextAttemptMs: orNull(NUMBER),
+});
+
+const STATUS: Schema = object(
+  {
+    cluster: orNull(ID),
+    node: ID,
+    name: TEXT,
+    role: ROLE,
+    actor: orNull(TEXT),
+    fingerprint: TEXT,
+    clock: { ...TEXT, description: 'A hash: equal ones are equal clocks.' },
+    actors: COUNT,
+    hasResidue: BOOLEAN,
+    wentBack: BOOLEAN,
+    clockTrouble: orNull(object({ kind: oneOf('unset', 'set back', 'future writes'), offsetMs: orNull(NUMBER) })),
+    members: list(MEMBER),
+    isReturning: BOOLEAN,
+    isRemoved: BOOLEAN,
+    blockedBy: list(ID),
+    sync: orNull(oneOf('in sync', 'catching up', 'cut off')),
+    links: list(LINK),
+    counts: COUNTS,
+    state: oneOf('open', 'failed', 'closing', 'closed', 'read-only'),
+    failure: orNull(object({ code: TEXT, message: TEXT })),
+    storage: object({ kind: TEXT, dir: orNull(TEXT), pendingBytes: COUNT }),
+    listening: orNull(object({ host: TEXT, port: COUNT })),
+    isReady: BOOLEAN,
+    'leaf?': object(
+      { onlyHere: COUNT, savedOn: COUNT, offlineSinceMs: orNull(COUNT) },
+      {
+        description:
+          'Of a leaf: how many writes no member is known to have, how many members have all, since when none is connected.',
+      },
+    ),
+    peers: object({
+      targets: list(TARGET),
+      dialling: COUNT,
+      refusedTargets: COUNT,
+      refusedAddresses: COUNT,
+      refusedSightings: COUNT,
+      refusedProofs: orNull(COUNTS),
+      discovery: orNull({ type: 'object' }),
+      swarmConnections: orNull(COUNT),
+    }),
+    refused: COUNTS,
+  },
+  { title: 'Status', description: 'How the node stands: `StoreStatus` of the library.' },
+);
+
+/** A cluster that does not take over everything within an hour, will not. */
+const LEAVE_MS_MAX = 3_600_000;
+
+const PREFIXES: Schema = { ...list(TEXT), description: 'Of keys, 1–100; the empty one, the default, is all.' };
+const EXPIRY: Schema = {
+  type: ['number', 'null'],
+  description: 'Wall time in milliseconds since 1970; null, the default: it does not end.',
+};
+const MODE = oneOf(...TOKEN_MODES);
+
+export const CLUSTER_ROUTES: readonly Route[] = [
+  {
+    method: 'GET',
+    path: '/v1/status',
+    summary: 'How the node stands',
+    needs: 'read',
+    answer: json(STATUS),
+    handle: ({ store }) => ({ json: store.status() }),
+  },
+  {
+    method: 'GET',
+    path: '/v1/members',
+    summary: 'All that ever were members, and what this node sees of them',
+    needs: 'read',
+    answer: json(object({ items: list(MEMBER) })),
+    handle: ({ store }) => ({ json: { items: store.status().members } }),
+  },
+  {
+    method: 'DELETE',
+    path: '/v1/members/{node}',
+    summary: 'Removes a member for good, by its id',
+    needs: 'admin',
+    query: { force: { schema: BOOLEAN, description: 'Also one that is connected.' } },
+    answer: json(object({ node: ID, status: oneOf('removed') })),
+    codes: ['MemberAlive', 'MemberUnknown', 'RemoveSelf', 'StorageReadOnly'],
+    handle: removeMember,
+  },
+  {
+    method: 'POST',
+    path: '/v1/leave',
+    summary: 'Lets this node leave; answered once the others have everything, and then the node ends',
+    needs: 'admin',
+    body: object({ 'timeoutMs?': integer(1, LEAVE_MS_MAX) }),
+    answer: json(object({ node: ID, status: oneOf('left') })),
+    codes: ['LeaveFailed', 'Leaving'],
+    handle: leaveCluster,
+  },
+  {
+    method: 'GET',
+    path: '/v1/tokens',
+    summary: 'The tokens that were made, without their secrets',
+    needs: 'admin',
+    answer: json(
+      object({
+        items: list(
+          object({
+            id: TEXT,
+            name: TEXT,
+            mode: MODE,
+            prefixes: list(TEXT),
+            expiresMs: orNull(NUMBER),
+            createdMs: NUMBER,
+            isRevoked: BOOLEAN,
+          }),
+        ),
+      }),
+    ),
+    handle: ({ store }) => ({ json: { items: store.tokens() } }),
+  },
+  {
+    method: 'POST',
+    path: '/v1/tokens',
+    summary: 'Makes a token; the one answer that has it',
+    needs: 'admin',
+    body: object({
+      name: { ...TEXT, description: 'For people.' },
+      mode: MODE,
+      'prefixes?': PREFIXES,
+      'expiresMs?': EXPIRY,
+    }),
+    answer: json(object({ token: TEXT, id: TEXT, name: TEXT, mode: MODE, prefixes: list(TEXT), expiresMs: EXPIRY })),
+    codes: ['InvalidToken', 'KeyMissing', 'StorageReadOnly', 'TooManyTokens'],
+    handle: makeToken,
+  },
+  {
+    method: 'DELETE',
+    path: '/v1/tokens/{id}',
+    summary: 'Revokes a token',
+    needs: 'admin',
+    answer: json(object({ id: TEXT, isRevoked: BOOLEAN })),
+    codes: ['InvalidToken', 'StorageReadOnly'],
+    handle: revokeToken,
+  },
+];
+
+async function removeMember({ store, part, query }: Call): Promise<Answer> {
+  await store.remove(part, { isForced: query.flag('force') });
+  return { json: { node: part, status: 'removed' } };
+}
+
+async function leaveCluster({ store, body, signal, context: { leave } }: Call): Promise<Answer> {
+  if (leave === undefined) throw new HearsayError('RouteUnknown', 'this node is in no cluster that it could leave');
+  const { node } = store.status();
+  const after = await leave({ timeoutMs: body['timeoutMs'] as number | undefined, signal: signal() });
+  return { json: { node, status: 'left' }, after };
+}
+
+interface TokenBody {
+  readonly name: string;
+  readonly mode: TokenMode;
+  readonly prefixes?: readonly string[];
+  readonly expiresMs?: number | null;
+}
+
+async function makeToken({ store, body }: Call): Promise<Answer> {
+  const { name, mode, prefixes = [''], expiresMs = null } = body as unknown as TokenBody;
+  const token = await store.createToken({ name, mode, prefixes, expiresMs });
+  return { json: { token, id: parseToken(token).claims.id, name, mode, prefixes, expiresMs } };
+}
+
+async function revokeToken({ store, part }: Call): Promise<Answer> {
+  await store.revokeToken(part);
+  return { json: { id: part, isRevoked: true } };
+}

@@ -1,0 +1,12 @@
+/** Base64 for links and files (RFC 4648, §5): `-` and `_`, no padding. In Node and in browsers alike. */
+import { fromBase64, toBase64 } from './base64.ts';
+
+export const toBase64Url = (bytes: Uint8Array): string =>
+  toBase64(bytes).replaceAll('+', '-').replaceAll('/', '_').replace(/=+$/, '');
+
+/** undefined for what `toBase64Url` would not have written. */
+export function fromBase64Url(text: string): Uint8Array | undefined {
+  if (!/^[\w-]*$/.test(text)) return undefined;
+  const padding = '='.repeat(-text.length & 3);
+  return fromBase64(text.replaceAll('-', '+').replaceAll('_', '/') + padding);
+}

@@ -1,0 +1,139 @@
+/**
+ * The dialer's side of the handshake (seal.ts): it proves the cluster key, or a token.
+ *
+ * A leaf in a web page does the same as a node, with other primitives, so nothing of Node is needed here.
+ */
+import { concat } from '../../crdts/bytes.ts';
+import type { HearsayError } from '../../crdts/error.ts';
+import type { Primitives } from '../auth/primitives.ts';
+import type { Token } from '../auth/token.ts';
+import type { Connection, Dial, DialOnce } from './contract.ts';
+import { Handshake, type HandshakeCode, TOLD } from './handshake.ts';
+import {
+  ANSWER,
+  ANSWER_BYTES,
+  CHALLENGE,
+  CHALLENGE_BYTES,
+  HEAD_BYTES,
+  HINT_BYTES,
+  hint,
+  isPart,
+  LEAF,
+  looksUnsealed,
+  MAGIC,
+  MEMBER,
+  NO_HINT,
+  NODE_BYTES,
+  NONCE_BYTES,
+  PROOF,
+  VERDICTS,
+  VERSION_MAX,
+  VERSION_MIN,
+  versionOf,
+} from './handshake-messages.ts';
+import { Initiator } from './noise.ts';
+import { Sealed, type SealedConnection } from './sealed.ts';
+
+/** Who this node is. */
+export interface SealSelf {
+  /** 16 bytes. */
+  readonly node: Uint8Array;
+  /** 16 bytes; empty: none yet. */
+  readonly cluster: Uint8Array;
+}
+
+export type Credentials =
+  /** `key`: a `ClusterKey`, of which no more is needed here. */
+  | { readonly kind: 'member'; readonly key: { readonly sealPsk: Uint8Array; readonly discoveryTag: Uint8Array } }
+  | { readonly kind: 'leaf'; readonly token: Token };
+
+export interface SealDialOptions {
+  readonly primitives: Primitives;
+  readonly credentials: Credentials;
+  readonly self: () => SealSelf;
+  /** Default 20,000. */
+  readonly handshakeTimeoutMs?: number | undefined;
+}
+
+/**
+ * Proves `credentials` on a connection that this node has dialled. Takes the connection over, and calls one of the two, once,
+ * and not before it has returned. The sealed connection is open in both directions; whoever is given it sets its callbacks
+ * at once. `refused`: a `HandshakeCode`; the connection is being closed then. `cancel` closes it, and neither is called.
+ */
+export function sealAsDialer(
+  connection: Connection,
+  options: SealDialOptions,
+  opened: (connection: SealedConnection) => void,
+  refused: (error: HearsayError) => void,
+): Dial {
+  const { primitives, credentials, self, handshakeTimeoutMs } = options;
+  const handshake = new Handshake(connection, refused, handshakeTimeoutMs);
+  handshake.expect((challenge) => {
+    const problem = problemWithChallenge(challenge, options);
+    if (problem !== undefined) return handshake.refuse(problem, TOLD[problem]);
+    const open = openPart(credentials);
+    const initiator = new Initiator(primitives, pskOf(options), concat([challenge, open]));
+    handshake.send(concat([open, initiator.write(self().node)]));
+    handshake.expect((answer) => {
+      if (!isPart(answer, ANSWER) || answer.length !== ANSWER_BYTES) return handshake.refuse('Malformed');
+      const read = initiator.read(answer.subarray(HEAD_BYTES));
+      if (read === undefined) return handshake.refuse('WrongKey');
+      const verdict = VERDICTS[read.payload[NODE_BYTES] as number] ?? 'Refused';
+      if (verdict !== 'Welcome') return handshake.refuse(verdict, 'Refused');
+      handshake.send(read.keys.sealer.seal([]));
+      const node = Uint8Array.from(read.payload.subarray(0, NODE_BYTES));
+      handshake.finish();
+      opened(new Sealed(connection, read.keys, { kind: 'member', node }));
+    });
+  });
+  return { cancel: () => handshake.abandon() };
+}
+
+/** `dial`, and then the proof: what a `Dialer` takes. What it opens are sealed connections. */
+export function sealedDial(
+  dial: DialOnce,
+  options: SealDialOptions,
+): (url: string, opened: (connection: SealedConnection) => void, failed: (error: Error) => void) => Dial {
+  return (url, opened, failed) => {
+    let current: Dial;
+    const isDialled = (connection: Connection): void => {
+      current = sealAsDialer(connection, options, opened, failed);
+    };
+    current = dial(url, isDialled, failed);
+    return { cancel: () => current.cancel() };
+  };
+}
+
+function problemWithChallenge(
+  bytes: Uint8Array,
+  { primitives, credentials, self }: SealDialOptions,
+): HandshakeCode | undefined {
+  if (!isPart(bytes, CHALLENGE)) return looksUnsealed(bytes) ? 'KeyUnexpected' : 'Malformed';
+  const [versionMin = 0, versionMax = 0] = bytes.subarray(HEAD_BYTES);
+  if (versionOf(versionMin, versionMax) === undefined) return 'VersionMismatch';
+  if (bytes.length !== CHALLENGE_BYTES) return 'Malformed';
+  const nonce = bytes.subarray(HEAD_BYTES + 2, HEAD_BYTES + 2 + NONCE_BYTES);
+  const keyHint = bytes.subarray(-2 * HINT_BYTES, -HINT_BYTES);
+  const clusterHint = bytes.subarray(-HINT_BYTES);
+  const isHint = (given: Uint8Array, what: Uint8Array): boolean =>
+    primitives.isEqual(given, hint(primitives, what, nonce));
+  const { cluster } = self();
+  const isOtherCluster =
+    cluster.length > 0 && !primitives.isEqual(clusterHint, NO_HINT) && !isHint(clusterHint, cluster);
+  // A leaf cannot look at the key; and where it is the right one, another cluster's id is for the hello to judge.
+  if (credentials.kind === 'leaf') return isOtherCluster ? 'ClusterMismatch' : undefined;
+  if (isHint(keyHint, credentials.key.discoveryTag)) return undefined;
+  return isOtherCluster ? 'ClusterMismatch' : 'WrongKey';
+}
+
+/** All of the proof that is not sealed. */
+function openPart(credentials: Credentials): Uint8Array {
+  const isLeaf = credentials.kind === 'leaf';
+  const claims = isLeaf ? credentials.token.claimBytes : new Uint8Array(0);
+  const kind = isLeaf ? LEAF : MEMBER;
+  const fixed = [PROOF, VERSION_MIN, VERSION_MAX, VERSION_MAX, kind, claims.length >> 8, claims.length & 0xff];
+  return concat([MAGIC, Uint8Array.from(fixed), claims]);
+}
+
+const pskOf = ({ primitives, credentials }: SealDialOptions): Uint8Array =>
+  credentials.kind === 'leaf' ? credentials.token.sealPsk(primitives) : credentials.key.sealPsk;

@@ -1,0 +1,171 @@
+/**
+ * The listener's side of the handshake (seal.ts): it lets in who proves the cluster key, or a token that was made with it.
+ *
+ * Until the proof has opened, nothing of it is interpreted but lengths and numbers in fixed places, nothing is kept but 54
+ * bytes and a timer, and only hashes are computed: no X25519. At most `halfOpenMax` handshakes are under way; one more ends
+ * the oldest, since an honest one is over after a trip there and back, and a flood is made of those that are not.
+ *
+ * It computes the same for every token, also one that was never made: its answer to a wrong secret tells nothing about an id.
+ * Only who has proven a token is told, under seal, that it has expired or was revoked.
+ */
+import { concat } from '../../crdts/bytes.ts';
+import { HearsayError } from '../../crdts/error.ts';
+import { pskOfClaims, refusalOf } from '../auth/issuer.ts';
+import type { ClusterKey } from '../auth/key.ts';
+import { nodePrimitives } from '../auth/node-primitives.ts';
+import { CLAIMS_BYTES_MAX, decodeClaims } from '../auth/token.ts';
+import type { Connection } from './contract.ts';
+import { Handshake, type HandshakeCode, TOLD } from './handshake.ts';
+import {
+  ANSWER,
+  CHALLENGE,
+  CLAIMS_LENGTH_AT,
+  HEAD_BYTES,
+  hint,
+  isPart,
+  KIND_AT,
+  LEAF,
+  looksUnsealed,
+  MAGIC,
+  MEMBER,
+  NO_HINT,
+  NONCE_BYTES,
+  PROOF,
+  PROOF_OPEN_BYTES,
+  PROOF_SEALED_BYTES,
+  VERDICTS,
+  VERSION_MAX,
+  VERSION_MIN,
+  versionOf,
+} from './handshake-messages.ts';
+import { Responder } from './noise.ts';
+import type { SealSelf } from './seal-dialer.ts';
+import { type Proven, Sealed, type SealedConnection } from './sealed.ts';
+
+/** More: a flood costs more memory (about 2 kB each). Fewer: it throws honest ones out that take longer. */
+const HALF_OPEN_MAX = 64;
+
+export interface SealListenerOptions {
+  readonly key: ClusterKey;
+  readonly self: () => SealSelf;
+  readonly isRevoked: (tokenId: string) => boolean;
+  /** Wall time, for the expiry of tokens. */
+  readonly nowMs: () => number;
+  /** Whoever is given the connection sets its callbacks at once. */
+  readonly opened: (connection: SealedConnection) => void;
+  /** Each handshake that came to nothing, with a `HandshakeCode`; also from inside `accept` and `close`. */
+  readonly refused: (error: HearsayError) => void;
+  /** Default 64. */
+  readonly halfOpenMax?: number | undefined;
+  /** Default 20,000. */
+  readonly handshakeTimeoutMs?: number | undefined;
+}
+
+/** Takes connections that others have dialled, and lets them prove who they are. */
+export class SealListener {
+  readonly #options: SealListenerOptions;
+  readonly #halfOpen = new Set<Handshake>();
+  readonly #refused = new Map<HandshakeCode, number>();
+  #openedCount = 0;
+
+  constructor(options: SealListenerOptions) {
+    this.#options = options;
+  }
+
+  get halfOpenCount(): number {
+    return this.#halfOpen.size;
+  }
+
+  get openedCount(): number {
+    return this.#openedCount;
+  }
+
+  /** How often a handshake came to nothing, by why. */
+  get refusedCounts(): ReadonlyMap<HandshakeCode, number> {
+    return this.#refused;
+  }
+
+  /** Takes the connection over. */
+  accept(connection: Connection): void {
+    const { handshakeTimeoutMs, halfOpenMax = HALF_OPEN_MAX } = this.#options;
+    const [oldest] = this.#halfOpen;
+    if (oldest !== undefined && this.#halfOpen.size >= halfOpenMax) oldest.refuse('Refused');
+    const refused = (error: HearsayError, code: HandshakeCode): void => {
+      this.#halfOpen.delete(handshake);
+      this.#refused.set(code, (this.#refused.get(code) ?? 0) + 1);
+      this.#options.refused(error);
+    };
+    const handshake = new Handshake(connection, refused, handshakeTimeoutMs);
+    this.#halfOpen.add(handshake);
+    const challenge = this.#challenge();
+    handshake.send(challenge);
+    handshake.expect((proof) => this.#proven(connection, handshake, challenge, proof));
+  }
+
+  /** Ends the handshakes that are under way; sealed connections stay. */
+  close(): void {
+    for (const handshake of [...this.#halfOpen]) handshake.refuse('Refused');
+  }
+
+  #challenge(): Uint8Array {
+    const { cluster } = this.#options.self();
+    const nonce = nodePrimitives.randomBytes(NONCE_BYTES);
+    const keyHint = hint(nodePrimitives, this.#options.key.discoveryTag, nonce);
+    const clusterHint = cluster.length === 0 ? NO_HINT : hint(nodePrimitives, cluster, nonce);
+    return concat([MAGIC, Uint8Array.of(CHALLENGE, VERSION_MIN, VERSION_MAX), nonce, keyHint, clusterHint]);
+  }
+
+  #proven(connection: Connection, handshake: Handshake, challenge: Uint8Array, proof: Uint8Array): void {
+    const problem = problemWithProof(proof);
+    if (problem !== undefined) return handshake.refuse(problem, TOLD[problem]);
+    const { key, self } = this.#options;
+    const open = proof.subarray(0, -PROOF_SEALED_BYTES);
+    const isLeaf = open[KIND_AT] === LEAF;
+    const claimBytes = open.subarray(PROOF_OPEN_BYTES);
+    const psk = isLeaf ? pskOfClaims(key, claimBytes) : key.sealPsk;
+    const responder = new Responder(nodePrimitives, psk, concat([challenge, open]));
+    const payload = responder.read(proof.subarray(-PROOF_SEALED_BYTES));
+    if (payload === undefined) return handshake.refuse('WrongKey');
+    // From here on the other end knows the secret, and says this for the first time.
+    const node = Uint8Array.from(payload);
+    const proven = isLeaf ? this.#judge(claimBytes, node) : ({ kind: 'member', node } as const);
+    const verdict = typeof proven === 'string' ? proven : 'Welcome';
+    const answer = responder.write(concat([self().node, Uint8Array.of(VERDICTS.indexOf(verdict))]));
+    if (answer === undefined) return handshake.refuse('Malformed');
+    handshake.send(concat([MAGIC, Uint8Array.of(ANSWER), answer.message]));
+    if (typeof proven === 'string') return handshake.refuse(proven, 'Refused');
+    handshake.expect((confirmation) => {
+      if (answer.keys.opener.open(confirmation)?.length !== 0) return handshake.refuse('WrongKey');
+      handshake.finish();
+      this.#halfOpen.delete(handshake);
+      this.#openedCount++;
+      this.#options.opened(new Sealed(connection, answer.keys, proven));
+    });
+  }
+
+  /** Of a token whose secret was proven. */
+  #judge(claimBytes: Uint8Array, node: Uint8Array): Proven | Exclude<(typeof VERDICTS)[number], 'Welcome'> {
+    const { isRevoked, nowMs } = this.#options;
+    try {
+      const claims = decodeClaims(claimBytes);
+      const refusal = refusalOf(claims, { isRevoked, nowMs: nowMs() });
+      if (refusal === undefined) return { kind: 'leaf', node, claims };
+      return refusal.code === 'TokenRevoked' ? 'TokenRevoked' : 'TokenExpired';
+    } catch (error) {
+      if (error instanceof HearsayError) return 'InvalidToken';
+      throw error;
+    }
+  }
+}
+
+function problemWithProof(bytes: Uint8Array): HandshakeCode | undefined {
+  if (!isPart(bytes, PROOF)) return looksUnsealed(bytes) ? 'KeyUnexpected' : 'Malformed';
+  const [versionMin = 0, versionMax = 0, version, kind] = bytes.subarray(HEAD_BYTES);
+  const ours = versionOf(versionMin, versionMax);
+  if (ours === undefined) return 'VersionMismatch';
+  const claimBytes = bytes.length - PROOF_OPEN_BYTES - PROOF_SEALED_BYTES;
+  const [high = 0, low = 0] = bytes.subarray(CLAIMS_LENGTH_AT);
+  const isWhole = claimBytes === high * 256 + low;
+  const isKind = (kind === MEMBER && claimBytes === 0) || (kind === LEAF && claimBytes <= CLAIMS_BYTES_MAX);
+  return version === ours && isWhole && isKind ? undefined : 'Malformed';
+}

@@ -1,0 +1,152 @@
+/**
+ * A connection whose handshake (seal.ts) is over: frames under seal, both ways.
+ *
+ * What is sent in one turn of JavaScript shares a frame of up to 4 KiB, each message after its length: to seal and to open a frame costs
+ * 7 µs, whatever is in it. Nothing waits for that any longer than for the sender's own code to return.
+ *
+ * The end of a sealed connection is said in a last frame under seal; an end without one is `Lost`, whatever the transport's
+ * own close says (anybody on the way can say that), except for what a transport finds by itself.
+ */
+import { TAG_BYTES } from '../auth/primitives.ts';
+import type { TokenClaims } from '../auth/token.ts';
+import { type Connection, MESSAGE_BYTES_MAX, messageTooLong } from './contract.ts';
+import type { Keys, Opener, Sealer } from './noise.ts';
+
+/** What a frame can hold besides its tag. */
+const CONTENT_BYTES_MAX = MESSAGE_BYTES_MAX - TAG_BYTES;
+
+/** Messages share a frame up to this size. The peer sees none of them until all have arrived: 2 s at 16 kbit/s. */
+const SHARED_BYTES_MAX = 4 * 1024;
+
+/** The largest message of a sealed connection: alone in a frame, after its length. */
+export const SEALED_MESSAGE_BYTES_MAX = CONTENT_BYTES_MAX - 3;
+
+/** Who the other end has proven to be. The hello that follows must name this node; the proof vouches for it no further. */
+export type Proven =
+  | { readonly kind: 'member'; readonly node: Uint8Array }
+  | { readonly kind: 'leaf'; readonly node: Uint8Array; readonly claims: TokenClaims };
+
+/**
+ * Keeps the transport contract, but for messages of at most `SEALED_MESSAGE_BYTES_MAX`. Besides, it ends with `SealBroken`
+ * when a frame is not what the other end sealed next, and with `SealSpent` after 2^48 frames.
+ */
+export interface SealedConnection extends Connection {
+  readonly proven: Proven;
+}
+
+/** What came of it without the other end: a transport's own findings. */
+const TRANSPORTS: ReadonlySet<string> = new Set(['Lost', 'BadMessage', 'TooSlow', 'Refused']);
+
+export class Sealed implements SealedConnection {
+  readonly remote: string;
+  readonly proven: Proven;
+  readonly #inner: Connection;
+  readonly #sealer: Sealer;
+  readonly #opener: Opener;
+  /** Lengths and messages that wait for the end of the turn, and how many bytes they are. */
+  #waiting: Uint8Array[] = [];
+  #waitingBytes = 0;
+  /** What `onClose` will be told; undefined while nobody has ended the connection under seal. */
+  #end: End | undefined;
+  onMessage: (bytes: Uint8Array) => void = () => {};
+  onProgress: (() => void) | undefined;
+  onClose: (code: string, reason: string) => void = () => {};
+
+  constructor(inner: Connection, { sealer, opener }: Keys, proven: Proven) {
+    this.remote = inner.remote;
+    this.proven = proven;
+    this.#inner = inner;
+    this.#sealer = sealer;
+    this.#opener = opener;
+    inner.onMessage = (bytes) => this.#received(bytes);
+    inner.onProgress = () => this.onProgress?.();
+    inner.onClose = (code, reason) => {
+      this.#end ??= endWithoutSeal(code, reason);
+      this.onClose(this.#end.code, this.#end.reason);
+    };
+  }
+
+  get bufferedBytes(): number {
+    return this.#inner.bufferedBytes + this.#waitingBytes;
+  }
+
+  send(bytes: Uint8Array): void {
+    if (this.#end !== undefined) return;
+    if (bytes.length > SEALED_MESSAGE_BYTES_MAX) throw messageTooLong(bytes, SEALED_MESSAGE_BYTES_MAX);
+    const length = encodeLength(bytes.length);
+    if (this.#waitingBytes + length.length + bytes.length > SHARED_BYTES_MAX) this.#flush();
+    if (this.#waiting.length === 0) queueMicrotask(() => this.#flush());
+    this.#waiting.push(length, bytes);
+    this.#waitingBytes += length.length + bytes.length;
+  }
+
+  close(code: string, reason: string): void {
+    if (this.#end !== undefined) return;
+    this.#flush();
+    this.#end = { code, reason };
+    this.#inner.send(this.#sealer.seal([encodeEnd(this.#end)], true));
+    this.#inner.close('Lost', 'the reason was told under seal');
+  }
+
+  #flush(): void {
+    const parts = this.#waiting;
+    if (parts.length === 0 || this.#end !== undefined) return;
+    this.#waiting = [];
+    this.#waitingBytes = 0;
+    if (this.#sealer.isSpent) return this.close('SealSpent', 'no more frames may be sealed under this key: dial again');
+    this.#inner.send(this.#sealer.seal(parts));
+  }
+
+  #received(bytes: Uint8Array): void {
+    if (this.#end !== undefined) return;
+    const content = this.#opener.open(bytes);
+    if (content !== undefined) return this.#deliver(content);
+    const last = this.#opener.open(bytes, true);
+    if (last === undefined) return this.close('SealBroken', 'a frame is not what the other end has sealed next');
+    this.#end = decodeEnd(last);
+    this.#inner.close('Lost', 'the reason was told under seal');
+  }
+
+  #deliver(content: Uint8Array): void {
+    for (let at = 0; at < content.length && this.#end === undefined; ) {
+      let length = 0;
+      for (let scale = 1; scale <= 128 ** 2; scale *= 128) {
+        const byte = content[at++] ?? 0;
+        length += (byte & 0x7f) * scale;
+        if (byte < 0x80) break;
+      }
+      // Sealed by who has the key, and still nonsense.
+      if (at + length > content.length) return this.close('BadMessage', 'a length reaches beyond the end of its frame');
+      this.onMessage(content.subarray(at, (at += length)));
+    }
+  }
+}
+
+/** 7 bits a byte, least first; up to 3 bytes. */
+function encodeLength(length: number): Uint8Array {
+  if (length < 128) return Uint8Array.of(length);
+  if (length < 128 ** 2) return Uint8Array.of((length & 0x7f) | 0x80, length >> 7);
+  return Uint8Array.of((length & 0x7f) | 0x80, ((length >> 7) & 0x7f) | 0x80, length >> 14);
+}
+
+interface End {
+  readonly code: string;
+  readonly reason: string;
+}
+
+const END_CHARS_MAX = 500;
+const encoder = new TextEncoder();
+const decoder = new TextDecoder('utf-8', { ignoreBOM: true });
+
+const encodeEnd = ({ code, reason }: End): Uint8Array => encoder.encode(`${code}: ${reason.slice(0, END_CHARS_MAX)}`);
+
+function decodeEnd(bytes: Uint8Array): End {
+  const [, code, reason] = /^([A-Za-z0-9]{1,40}): (.*)$/s.exec(decoder.decode(bytes)) ?? [];
+  if (code !== undefined && reason !== undefined) return { code, reason: reason.slice(0, END_CHARS_MAX) };
+  return { code: 'Lost', reason: 'closed without a reason' };
+}
+
+function endWithoutSeal(code: string, reason: string): End {
+  if (TRANSPORTS.has(code)) return { code, reason };
+  return { code: 'Lost', reason: `it was closed with ${code}, and not under seal` };
+}

@@ -1,0 +1,28 @@
+import { HearsayError } from '../../crdts/error.ts';
+import { SYNC_PATH } from './contract.ts';
+
+/**
+ * The WebSocket addresses to try, in order, for `http://host:port` or `ws://host:port`, with `s` for TLS. Throws `InvalidUrl`.
+ *
+ * A path is either the prefix under which a proxy publishes the node, or the WebSocket endpoint itself, so both are tried. With
+ * `http` the prefix is likelier, with `ws` the endpoint. A path that ends in `SYNC_PATH` is the endpoint.
+ */
+export function syncUrls(text: string): string[] {
+  const url = URL.canParse(text) ? new URL(text) : undefined;
+  const protocol = url === undefined ? undefined : PROTOCOLS[url.protocol];
+  if (url === undefined || protocol === undefined || url.host === '') {
+    const how = 'write it as http://host:port or ws://host:port';
+    throw new HearsayError('InvalidUrl', `${JSON.stringify(text)} is not the address of a node: ${how}`, { url: text });
+  }
+  const { pathname } = url;
+  const at = (path: string): string => `${protocol}//${url.host}${path}${url.search}`;
+  if (pathname.endsWith(SYNC_PATH)) return [at(pathname)];
+  const prefixed = at(pathname.replace(/\/$/, '') + SYNC_PATH);
+  if (pathname === '/') return [prefixed];
+  return url.protocol === protocol ? [at(pathname), prefixed] : [prefixed, at(pathname)];
+}
+
+/** The first of `syncUrls`. */
+export const syncUrl = (text: string): string => syncUrls(text)[0] as string;
+
+const PROTOCOLS: Readonly<Record<string, string>> = { 'http:': 'ws:', 'https:': 'wss:', 'ws:': 'ws:', 'wss:': 'wss:' };
