@@ -2,7 +2,7 @@
  * How `npm run build:browser` makes dist/browser, which the package has for web pages and a node serves to them.
  *
  * All that a page loads at once is one file: names need not be the same in several, and what is compressed together is smaller.
- * test/page-size.test.ts holds its size. What is imported dynamically has files of its own.
+ * test/project/bundle-size.test.ts holds its size. What is imported dynamically has files of its own.
  */
 
 import { fileURLToPath } from 'node:url';

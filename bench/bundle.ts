@@ -1,4 +1,4 @@
-/** `hearsay/crdts` as a web page would load it: bundled, minified, gzipped. test/size.test.ts holds it to the same limit. */
+/** `hearsay/crdts` as a web page would load it: bundled, minified, gzipped. test/project/crdts-size.test.ts holds it to the same limit. */
 import { fileURLToPath } from 'node:url';
 import { gzipSync } from 'node:zlib';
 import { build } from 'esbuild';

@@ -14,7 +14,7 @@
  *     ghost, yours                             add it if my *clock* lacks it (not my coverage: a residue that covers a
  *                                              ghost's dot does not mean that I hold the ghost, and others must find it)
  *
- * On live dots it is commutative, associative and idempotent; test/record.test.ts holds it to that.
+ * On live dots it is commutative, associative and idempotent; test/crdts/record.test.ts holds it to that.
  *
  * Sources: Almeida, Shoker, Baquero, *Delta state replicated data types* (2018), §5 (the causal CRDTs);
  * Gonçalves et al., *DottedDB* (2017), for the server-wide clock in the place of a context per record.

@@ -1,5 +1,5 @@
 # A node in a container. Not run here: no container engine was at hand. Its steps were run one by one without one, and
-# test/ops.test.ts holds it to its structure.
+# test/project/ops.test.ts holds it to its structure.
 #
 #     docker build -f ops/Dockerfile -t hearsay .
 #     docker run -v hearsay:/data -p 7717:7717 -e HEARSAY_KEY hearsay --address http://HOST:7717 --join http://OTHER:7717

@@ -1,4 +1,4 @@
-# Three nodes on one machine, to try a cluster out. Not run here: no container engine was at hand; test/ops.test.ts runs the
+# Three nodes on one machine, to try a cluster out. Not run here: no container engine was at hand; test/project/ops.test.ts runs the
 # same three commands as processes.
 #
 #     docker build -f ops/Dockerfile -t hearsay .

@@ -1,4 +1,4 @@
-# Three nodes in Kubernetes. Not run here: no cluster was at hand; test/ops.test.ts runs the same three commands as processes.
+# Three nodes in Kubernetes. Not run here: no cluster was at hand; test/project/ops.test.ts runs the same three commands as processes.
 #
 #     kubectl create secret generic hearsay --from-literal=key="$(hearsay key create)"
 #     kubectl apply -f ops/kubernetes.yaml

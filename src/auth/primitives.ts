@@ -3,7 +3,7 @@
  * plain HTTP has no `crypto.subtle` either.
  *
  * Node's implementation is node-primitives.ts, that of a page src/browser/primitives.ts. Given the same bytes both return the
- * same bytes: test/primitives.test.ts compares them. All is synchronous, nothing that is given is changed or kept, and what
+ * same bytes: test/browser/primitives.test.ts compares them. All is synchronous, nothing that is given is changed or kept, and what
  * is returned is the caller's.
  */
 

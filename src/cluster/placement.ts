@@ -17,7 +17,7 @@
  * least n zones all owners are in different ones, and with fewer they are spread as evenly as the members allow. A zone's
  * share is then no longer its weight: that is what asking for zones means.
  *
- * What is always true (laws in test/placement.test.ts): the order of the members does not matter; owners are distinct; one
+ * What is always true (laws in test/cluster/placement.test.ts): the order of the members does not matter; owners are distinct; one
  * member more takes at most one place of each shard, and every other owner stays; one member less gives up only its own
  * places; who owns nothing may go unnoticed.
  *

@@ -8,7 +8,7 @@
  * Two clusters on one network are told apart by their *tag*, which is derived from the cluster key and tells nothing about
  * it. Nodes of another cluster are reported too: a node that has no key yet wants to say whom it hears.
  *
- * Written once as tests in test/discovery.contract.ts, and run over each implementation.
+ * Written once as tests in test/discovery/discovery.contract.ts, and run over each implementation.
  */
 import type { HearsayError } from '../../crdts/error.ts';
 

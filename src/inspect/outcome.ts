@@ -3,7 +3,7 @@
  *
  * By the functions that the types read with, never beside them: a register's winner is the first in its own order, what an
  * add or remove says is held against what the toggle reads, a counter's chain adds what the counter itself makes of it
- * when all other chains are left out. test/inspect.test.ts holds every outcome to the value read.
+ * when all other chains are left out. test/inspect/inspect.test.ts holds every outcome to the value read.
  *
  * All dots of a record are concurrent: an event that had seen another has replaced it.
  */

@@ -5,7 +5,7 @@
  * message that is none) is closed instead, and says why. What is not promised: that a message sent right before a close
  * arrives, or that a dead peer is noticed soon. Whoever uses a connection asks for signs of life itself.
  *
- * Written once as tests in test/transport.contract.ts, and run over each implementation.
+ * Written once as tests in test/transport/transport.contract.ts, and run over each implementation.
  */
 import { HearsayError } from '../../crdts/error.ts';
 import { FRAME_BYTES_MAX, WINDOW_BYTES_MAX } from '../protocol/messages.ts';

@@ -1,5 +1,5 @@
 /**
- * What the types take and refuse to store, in the words of an app: a program that test/package.test.ts compiles against the
+ * What the types take and refuse to store, in the words of an app: a program that test/project/package.test.ts compiles against the
  * installed package and runs. Each `@ts-expect-error` stands over something that cannot be stored: the compiler complains
  * when it would take it.
  */

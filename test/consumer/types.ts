@@ -1,5 +1,5 @@
 /**
- * Everything that the package has, imported as an app does: test/package.test.ts compiles it with the strictest settings and
+ * Everything that the package has, imported as an app does: test/project/package.test.ts compiles it with the strictest settings and
  * without the types of Node.
  */
 import { type ListenOptions, open, type OpenOptions, type Store } from 'hearsay';

@@ -1,4 +1,4 @@
-/** A page with an editor on a document in the store: bundled as an app's own code is, by the package's conditions (editor.test.ts). */
+/** A page with an editor on a document in the store: bundled as an app's own code is, by the package's conditions (codemirror.test.ts). */
 import { basicSetup, EditorView } from 'codemirror';
 import { open } from 'hearsay';
 import { HearsayProvider } from 'hearsay/yjs';

@@ -1,5 +1,5 @@
 /**
- * The process that test/kill.test.ts kills: opens a store and writes for ever. Tells what was acknowledged, a line for
+ * The process that test/e2e/processes/kill.test.ts kills: opens a store and writes for ever. Tells what was acknowledged, a line for
  * each: `ready`, then `KEY VALUE DOT`. What it has told has been durable before; what it has not may be.
  */
 import { writeSync } from 'node:fs';

@@ -1,5 +1,5 @@
 /**
- * A node in a process of its own, for test/lan.test.ts: opens a store, and does what the test asks over the channel of
+ * A node in a process of its own, for test/e2e/processes/lan.test.ts: opens a store, and does what the test asks over the channel of
  * messages. `[number, 'name', ...args]` comes in and `[number, result]` or `[number, null, code]` goes out; besides
  * `['acknowledged', key, value]` for each write of its writers, as soon as it is.
  */

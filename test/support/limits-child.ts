@@ -1,5 +1,5 @@
 /**
- * The process that test/limits.test.ts gives little memory: members, and peers that send what costs more than it weighs. Its argument: `leaf` or
+ * The process that test/e2e/processes/limits.test.ts gives little memory: members, and peers that send what costs more than it weighs. Its argument: `leaf` or
  * `member`, who sends it. Prints a line of JSON for each message: what it was, and why the link was closed.
  */
 import type { Role } from '../../src/protocol/terms.ts';

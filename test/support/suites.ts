@@ -18,8 +18,11 @@ export const ALL: readonly string[] = readdirSync(new URL('test', root), { recur
 
 /** Long scenarios with real processes, browsers or installs, which only `npm run test:full` runs. The longest come first. */
 export const LONG: readonly string[] = files(`
-  lan upgrade package cli page docs cli-docs operations readers cli-why cli-care cli-cluster in-page page-damage examples
-  page-background cli-serve shopping cli-look cli-import controls bad-arguments http-load http-requests editor ops
+  e2e/processes/lan e2e/processes/upgrade project/package e2e/cli/commands e2e/browser/store project/docs
+  project/cli-docs project/operations storage/readers e2e/cli/inspect e2e/cli/maintenance e2e/cli/cluster
+  e2e/browser/contracts storage/corrupt-pages project/examples e2e/browser/background e2e/cli/serve
+  e2e/browser/shopping e2e/cli/monitoring e2e/cli/import bin/controls store/bad-arguments e2e/processes/http-load
+  http/requests e2e/browser/codemirror project/ops
 `);
 
 /**
@@ -27,11 +30,15 @@ export const LONG: readonly string[] = files(`
  * They must change no global state: no stubs, no fake timers, no package that registers itself.
  */
 export const SHARING: readonly string[] = files(`
-  backup client-waits clock cluster convergence damaged-values detector dot-index engine error errors feed fixtures gaps gone
-  grants handles holding http-files http-inspect http-invitations http-openapi http-pages http-resume http-roles
-  http-sockets inspect json-text leaf-status listing log membership msgpack new-rows node noise owners parts pending placement
-  primitives progress protocol quorum-levels read-only record relays removals replica requests rules seats simulator text traces
-  trust types value verdicts verify weight
+  auth/keys-and-tokens backup/backup bin/progress bin/text browser/msgpack browser/primitives client/waits
+  cluster/detector cluster/placement crdts/clock crdts/dot-index crdts/engine crdts/error-class crdts/handles
+  crdts/record crdts/types crdts/value http/files http/inspect http/invitations http/json-text http/openapi
+  http/origins http/resume http/roles http/sockets inspect/inspect inspect/listing node/cluster node/node
+  project/error-codes project/fixtures project/rules protocol/codec quorum/levels quorum/requests
+  repair/corrupt-values repair/verify replica/feed replica/holding replica/liveness replica/membership
+  replica/removals replica/replica replica/writer-ids storage/file-owners storage/new-rows storage/pending
+  storage/write-ahead-log store/leaf-status store/read-only sync/gaps sync/gone sync/grants sync/parts sync/relays
+  sync/traces sync/weight testing/convergence testing/simulator transport/noise
 `);
 
 /** Whether `file`, or a file of test/ that it imports, takes more than the seed from effort.ts. */

@@ -3,7 +3,7 @@ import { createServer, type Server } from 'node:http';
 import type { AddressInfo, Socket } from 'node:net';
 import type { Connection } from '../../src/transport/contract.ts';
 import { attachSyncServer, dialWebSocket, type SyncServer, type SyncServerOptions } from '../../src/transport/ws.ts';
-import type { OpenTransport } from '../transport.contract.ts';
+import type { OpenTransport } from '../transport/transport.contract.ts';
 
 export async function listen(server: { listen(port: number, host: string, done: () => void): unknown }): Promise<void> {
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));

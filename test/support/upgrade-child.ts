@@ -1,5 +1,5 @@
 /**
- * A node of one build or the other, in a process of its own, for test/upgrade.test.ts: opens a store with the library it is
+ * A node of one build or the other, in a process of its own, for test/e2e/processes/upgrade.test.ts: opens a store with the library it is
  * given, and does what the test asks over the channel of messages. `[number, 'name', ...args]` comes in,
  * `[number, result]` or `[number, null, code]` goes out.
  */

@@ -1,5 +1,5 @@
 /**
- * What test/upgrade.test.ts writes: for each type something that is written, and, later and mostly elsewhere, changed or
+ * What test/e2e/processes/upgrade.test.ts writes: for each type something that is written, and, later and mostly elsewhere, changed or
  * removed again; with what is there after each of the two. Every write has a key of its own, and is made in a session that
  * has seen what was written before: so what must be there in the end is known exactly.
  */

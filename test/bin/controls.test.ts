@@ -1,0 +1,55 @@
+/** Text of users stays text, wherever it is shown: on a terminal, in a log, in the metrics. */
+import fc from 'fast-check';
+import { expect, test } from 'vitest';
+import { asciiJson, harmless, harmlessJson, jsonText } from '../../bin/controls.ts';
+import { run } from '../support/cli-process.ts';
+import { afterEachTidy, openStore } from '../support/stores.ts';
+
+afterEachTidy();
+
+/** C0, DEL, C1, and what overrides the direction of text. */
+const STEERING = /[\u0000-\u0008\u000b-\u001f\u007f-\u009f\u202a-\u202e\u2066-\u2069]/;
+const EVIL = 'a\u001b[2J\u009b31m\u007f\u202eb\r\u0007';
+
+const texts = fc.string({
+  unit: fc.oneof(
+    fc.constantFrom('\u001b', '\u009b', '\u007f', '\u202e', '\n', '\t', '"', '\\', 'ü', '\u2028'),
+    fc.string({ maxLength: 1 }),
+  ),
+});
+
+test('JSON is the same value without them', () => {
+  fc.assert(
+    fc.property(texts, (text) => {
+      for (const json of [jsonText({ [text]: text }), harmlessJson(JSON.stringify({ [text]: text }))]) {
+        expect(json).not.toMatch(STEERING);
+        expect(JSON.parse(json)).toEqual({ [text]: text });
+      }
+      expect(harmless(text)).not.toMatch(STEERING);
+      const ascii = asciiJson(JSON.stringify({ [text]: text }));
+      expect(ascii).toMatch(/^[ -~]*$/);
+      expect(JSON.parse(ascii)).toEqual({ [text]: text });
+    }),
+  );
+});
+
+test('values, names and errors that are printed have none', async () => {
+  const store = await openStore({ storage: 'memory', listen: { port: 0 }, name: EVIL });
+  const env = { HEARSAY_URL: `http://127.0.0.1:${store.port}` };
+  await store.register(`k${EVIL}`).set({ [EVIL]: EVIL });
+  await store.set('tags').add(EVIL);
+  for (const args of [['export'], ['ls'], ['ls', '--json'], ['status'], ['get', `none${EVIL}`], ['get', EVIL, EVIL]]) {
+    const { out, err } = await run(args, { env });
+    expect({ args, out, err }).toEqual({
+      args,
+      out: expect.not.stringMatching(STEERING),
+      err: expect.not.stringMatching(STEERING),
+    });
+  }
+  const { out } = await run(['export'], { env });
+  const other = await openStore({ storage: 'memory', listen: { port: 0 } });
+  const imported = await run(['import', '-', '--url', `${other.port}`], { input: out });
+  expect(imported.code).toBe(0);
+  expect(other.register(`k${EVIL}`).get()).toEqual({ [EVIL]: EVIL });
+  expect(await (await fetch(`${env.HEARSAY_URL}/metrics`)).text()).not.toMatch(STEERING);
+});

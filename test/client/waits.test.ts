@@ -1,0 +1,132 @@
+/** Waits that are longer than an answer may be silent: `hearsay/client` against real nodes, over a `fetch` that gives up soon. */
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterEach, describe, expect, test } from 'vitest';
+import { Client, ClientError, type Fetch } from '../../src/client/index.ts';
+import { OPERATIONS_MAX } from '../../src/quorum/operations.ts';
+import { generateKey, open, type OpenOptions, type Store } from '../../src/index.ts';
+
+const WAIT_MAX_MS = 100;
+
+const undo: (() => unknown)[] = [];
+afterEach(async () => {
+  for (const step of undo.splice(0).toReversed()) await step();
+});
+
+interface Asked {
+  readonly method: string;
+  readonly timeoutMs: number;
+  readonly name: string | undefined;
+}
+
+/** A client of that node, and what it has asked. Whoever asks for a longer silence is left alone. */
+function impatient(url: string, before: (asked: Asked, count: number) => unknown = () => {}) {
+  const asked: Asked[] = [];
+  const fetchSoon: Fetch = async (target, init) => {
+    const inBody = (JSON.parse(init.body ?? '{}') as { timeoutMs?: number }).timeoutMs;
+    const timeoutMs = Number(new URL(target).searchParams.get('timeoutMs') ?? inBody ?? 0);
+    if (timeoutMs > WAIT_MAX_MS) throw new TypeError('fetch failed', { cause: new Error('Headers Timeout Error') });
+    asked.push({ method: init.method, timeoutMs, name: init.headers['idempotency-key'] });
+    await before(asked.at(-1) as Asked, asked.length);
+    return fetch(target, init);
+  };
+  return { client: new Client(url, { fetch: fetchSoon, waitMaxMs: WAIT_MAX_MS }), asked };
+}
+
+/** Two members, of which the second is away; `back` starts it again. */
+async function halfThere(): Promise<{ store: Store; back: () => Promise<Store> }> {
+  const dir = mkdtempSync(join(tmpdir(), 'hearsay-waits-'));
+  undo.push(() => rmSync(dir, { recursive: true, force: true }));
+  const key = generateKey();
+  const store = await open({ storage: 'memory', key, listen: { port: 0 }, alone: true });
+  undo.push(() => store.close());
+  const options: OpenOptions = { dir, key, join: [store.address ?? ''] };
+  const back = async (): Promise<Store> => {
+    const other = await open(options);
+    undo.push(() => other.close());
+    return other;
+  };
+  const other = await back();
+  for await (const { members, sync } of store.watchStatus())
+    if (members.filter(({ status }) => status === 'up').length === 2 && sync === 'in sync') break;
+  await other.close();
+  return { store, back };
+}
+
+const outcome = (promise: Promise<unknown>): Promise<unknown> =>
+  promise.then(() => 'done').catch((error: unknown) => error);
+
+describe('a wait that is longer than one answer may take', () => {
+  test('goes on under the same name until the copies are there, and adds once', async () => {
+    const { store, back } = await halfThere();
+    const { client, asked } = impatient(store.address ?? '', (_, count) => (count === 3 ? back() : undefined));
+    const receipt = await client.counter('visits').add(5, { w: 'two', timeoutMs: 60_000 });
+    expect(receipt.acknowledged).toHaveLength(2);
+    expect(store.counter('visits').get()).toBe(5);
+    expect(asked.length).toBeGreaterThanOrEqual(3);
+    expect(new Set(asked.map(({ name }) => name)).size).toBe(1);
+    expect(asked[0]?.name).toMatch(/^[0-9a-f]{32}$/);
+  });
+
+  test('ends when its own time is over, with what the node says of the write, which stands once', async () => {
+    const { store } = await halfThere();
+    const { client, asked } = impatient(store.address ?? '');
+    const error = await outcome(client.counter('visits').add(5, { w: 'two', timeoutMs: 250, idempotencyKey: 'mine' }));
+    expect(error).toMatchObject({ code: 'QuorumNotReached', status: 504 });
+    expect(asked).toEqual([100, 100, 50].map((timeoutMs) => ({ method: 'POST', timeoutMs, name: 'mine' })));
+    expect(store.counter('visits').get()).toBe(5);
+  });
+
+  test('tells that the write stands also when the node is gone before the end', async () => {
+    const { store } = await halfThere();
+    const { client } = impatient(store.address ?? '', (_, count) => (count === 2 ? store.close() : undefined));
+    const error = await outcome(client.register('x').set(1, { w: 'two', timeoutMs: 60_000 }));
+    expect(error).toMatchObject({ code: 'QuorumNotReached' });
+  });
+
+  test('is a read that asks again, a session, or a node that leaves', async () => {
+    const { store, back } = await halfThere();
+    await store.register('x').set(1);
+    const address = store.address ?? '';
+    const reading = impatient(address);
+    const error = await outcome(reading.client.register('x').get({ r: 'two', timeoutMs: 150 }));
+    expect(error).toMatchObject({ code: 'QuorumNotReached' });
+    expect(reading.asked.map(({ timeoutMs, name }) => [timeoutMs, name])).toEqual([
+      [100, undefined],
+      [50, undefined],
+    ]);
+    const leaving = impatient(address, (_, count) => (count === 3 ? back() : undefined));
+    expect(await leaving.client.leave({ timeoutMs: 60_000 })).toMatchObject({ status: 'left' });
+    expect(leaving.asked.length).toBeGreaterThanOrEqual(3);
+  });
+
+  test('costs a short one nothing, and is not gone on with where something else is refused', async () => {
+    const { store } = await halfThere();
+    const { client, asked } = impatient(store.address ?? '');
+    await client.counter('visits').add(1, { timeoutMs: WAIT_MAX_MS });
+    expect(asked).toEqual([{ method: 'POST', timeoutMs: WAIT_MAX_MS, name: undefined }]);
+    const error = await outcome(client.register('x').set(1, { w: 'three', timeoutMs: 60_000 }));
+    expect(error).toBeInstanceOf(ClientError);
+    expect([(error as ClientError).code, asked.length]).toEqual(['QuorumImpossible', 2]);
+  });
+
+  test.each([
+    ['is shorter where a node takes no more names, and the write is made without one', OPERATIONS_MAX, 2],
+    ['is no reason to write again where too many wait for copies', 10_000, 1],
+  ])('%s', async (_, limit, count) => {
+    const answers: [number, object][] = [
+      [503, { code: 'Overloaded', detail: 'too many', facts: { limit } }],
+      [200, { dots: ['a'], acknowledged: ['b'] }],
+    ];
+    const names: (string | undefined)[] = [];
+    const fetchNext: Fetch = async (_url, { headers }) => {
+      names.push(headers['idempotency-key']);
+      const [status, body] = answers.shift() as [number, object];
+      return new Response(JSON.stringify(body), { status });
+    };
+    const client = new Client('http://127.0.0.1:1', { fetch: fetchNext, waitMaxMs: WAIT_MAX_MS });
+    await outcome(client.register('x').set(1, { w: 'two', timeoutMs: 60_000 }));
+    expect(names).toEqual([expect.any(String), undefined].slice(0, count));
+  });
+});

@@ -1,0 +1,24 @@
+/** What people typed at the same time comes out as it did for them, as a list of characters. */
+import { expect, test } from 'vitest';
+import { madeUpTrace, realTrace, type Trace, typeAgain } from '../../bench/editing.ts';
+import { isThorough } from '../support/effort.ts';
+
+function expectSameEnd(trace: Trace): void {
+  const texts = typeAgain(trace).map((text) => [...text].join(''));
+  expect(texts.length).toBeGreaterThan(1);
+  for (const text of texts) expect(text).toBe(trace.endContent);
+}
+
+test('a text that several people write at once ends as it did for them', () => {
+  for (const seed of [1, 2, 3]) expectSameEnd(madeUpTrace(seed, 1 + seed, 1_500));
+});
+
+const real = realTrace('two-people');
+
+test.skipIf(real === null || !isThorough)(
+  'so does what two people wrote for an afternoon',
+  { timeout: 120_000 },
+  () => {
+    expectSameEnd(real as Trace);
+  },
+);

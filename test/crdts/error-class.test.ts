@@ -1,0 +1,18 @@
+/** An error is known by its class, whichever copy of the package it comes from. */
+import { fileURLToPath } from 'node:url';
+import { expect, test } from 'vitest';
+import { HearsayError } from '../../crdts/error.ts';
+import { MethodNotAllowed } from '../../src/http/routes.ts';
+
+const BUILT = fileURLToPath(new URL('../../dist/crdts/error.js', import.meta.url));
+
+test('instanceof knows an error of another copy', async () => {
+  const copy = (await import(/* @vite-ignore */ BUILT)) as { readonly HearsayError: typeof HearsayError };
+  expect(copy.HearsayError).not.toBe(HearsayError);
+  const other: unknown = new copy.HearsayError('InvalidValue', 'of another copy');
+  expect(other instanceof HearsayError).toBe(true);
+  expect(new HearsayError('InvalidValue', 'of this one') instanceof copy.HearsayError).toBe(true);
+  expect(other instanceof MethodNotAllowed).toBe(false);
+  for (const foreign of [new Error('x'), Object.assign(new Error('x'), { code: 'ENOENT' }), { code: 'x', facts: {} }])
+    expect(foreign instanceof HearsayError).toBe(false);
+});

@@ -1,0 +1,127 @@
+/** Who is missing is looked for again, and a machine that has woken up, or moved, looks at once. */
+import type { NetworkInterfaceInfo } from 'node:os';
+import { describe, expect, test } from 'vitest';
+import { LOOK_MS, watchMachine } from '../../src/discovery/machine.ts';
+import { PAUSE_MAX_MS, PAUSE_NEWS_MS, Seeker } from '../../src/discovery/seeker.ts';
+import { FakeTimers } from '../support/fake-timers.ts';
+
+/** A seeker, and when it has looked. */
+class Search {
+  readonly timers = new FakeTimers();
+  readonly looks: number[] = [];
+  missingCount = 1;
+  readonly seeker: Seeker;
+
+  constructor(luck: number) {
+    this.seeker = new Seeker({
+      look: () => this.looks.push(this.timers.now()),
+      missingCount: () => this.missingCount,
+      random: () => luck,
+      timers: this.timers,
+    });
+  }
+
+  /** The looks of the next `ms`, from now. */
+  after(ms: number): number[] {
+    const [from, count] = [this.timers.now(), this.looks.length];
+    this.timers.advance(ms);
+    return this.looks.slice(count).map((atMs) => Math.round(atMs - from));
+  }
+}
+
+describe('who is missing', () => {
+  test('is looked for for ever, with pauses that grow up to a limit', () => {
+    const search = new Search(0.9999999);
+    expect(search.after(64_000)).toEqual([1_000, 3_000, 7_000, 15_000, 31_000, 63_000]);
+    const looks = search.after(20 * PAUSE_MAX_MS).slice(2);
+    expect(new Set(looks.slice(1).map((atMs, i) => atMs - (looks[i] as number)))).toEqual(new Set([PAUSE_MAX_MS]));
+  });
+
+  test('is not looked for by all at one moment', () => {
+    expect(new Search(0).after(4_000)).toEqual([500, 1_500, 3_500]);
+    expect(new Search(0.5).after(4_000)).toEqual([750, 2_250]);
+  });
+
+  test('is not looked for once all are here, and soon when one is lost', () => {
+    const search = new Search(0.9999999);
+    search.after(60_000);
+    search.missingCount = 0;
+    expect(search.after(10 * PAUSE_MAX_MS)).toEqual([]);
+    search.missingCount = 1;
+    const [first, second] = search.after(10_000);
+    expect(first).toBeLessThanOrEqual(5_000);
+    expect((second as number) - (first as number)).toBeLessThanOrEqual(1_000);
+  });
+
+  test('is looked for soon when it is one more, however long another has been gone', () => {
+    const search = new Search(0.5);
+    search.after(60 * 60_000);
+    search.missingCount = 2;
+    const [first, second, third] = search.after(PAUSE_MAX_MS + 10_000) as [number, number, number];
+    expect([second - first, third - second]).toEqual([750, 1_500]);
+  });
+
+  test('is looked for at once when the network is another, but not with each of a hundred changes', () => {
+    const search = new Search(0.5);
+    search.after(60 * 60_000);
+    const count = search.looks.length;
+    for (let i = 0; i < 100; i++) search.seeker.again();
+    expect(search.looks).toHaveLength(count + 1);
+    expect(search.after(2_500)).toEqual([750, 2_250]);
+    search.after(PAUSE_NEWS_MS);
+    search.seeker.again();
+    expect(search.looks.at(-1)).toBe(search.timers.now());
+  });
+
+  test('is not looked for after the end', () => {
+    const search = new Search(0.5);
+    search.seeker.stop();
+    search.seeker.again();
+    expect([search.after(60_000), search.timers.size]).toEqual([[], 0]);
+  });
+});
+
+describe('this machine', () => {
+  const at = (address: string): Record<string, NetworkInterfaceInfo[]> => ({
+    eth0: [{ address, family: 'IPv4', internal: false, netmask: '', mac: '', cidr: null }],
+  });
+
+  test('is noticed to have other addresses, and to have slept, once each time', () => {
+    const timers = new FakeTimers();
+    let changes = 0;
+    let interfaces = at('10.0.0.1');
+    let sleptMs = 0;
+    const machine = watchMachine({
+      changed: () => changes++,
+      interfaces: () => interfaces,
+      wallMs: () => timers.now() + sleptMs,
+      timers,
+    });
+    timers.advance(10 * LOOK_MS);
+    expect(changes).toBe(0);
+    interfaces = at('10.0.0.2');
+    timers.advance(2 * LOOK_MS);
+    expect(changes).toBe(1);
+    // Monotonic time has stood still meanwhile.
+    sleptMs = 3_600_000;
+    timers.advance(2 * LOOK_MS);
+    expect(changes).toBe(2);
+    interfaces = {};
+    machine.look();
+    timers.advance(2 * LOOK_MS);
+    expect(changes).toBe(3);
+    machine.stop();
+    expect(timers.size).toBe(0);
+  });
+
+  test('that lets no program look at its addresses never has others', () => {
+    const timers = new FakeTimers();
+    let changes = 0;
+    const refuse = (): never => {
+      throw new Error('not permitted');
+    };
+    watchMachine({ changed: () => changes++, interfaces: refuse, wallMs: () => timers.now(), timers });
+    timers.advance(10 * LOOK_MS);
+    expect(changes).toBe(0);
+  });
+});

@@ -1,0 +1,146 @@
+/** Commands for many keys at once, keys on their way from one command to another, and what a command says of what it did not change. */
+import { join } from 'node:path';
+import fc from 'fast-check';
+import { beforeEach, expect, test } from 'vitest';
+import { keyLine, keyOfLine } from '../../../bin/keys.ts';
+import { createToken } from '../../../src/auth/issuer.ts';
+import { generateKey, type Store } from '../../../src/index.ts';
+import { type Outcome, run } from '../../support/cli-process.ts';
+import { afterEachTidy, openStore, temporaryDir } from '../../support/stores.ts';
+
+afterEachTidy();
+
+let store: Store;
+let env: Record<string, string>;
+beforeEach(async () => {
+  store = await openStore({ storage: 'memory', listen: { port: 0 } });
+  env = { HEARSAY_URL: `http://127.0.0.1:${store.port}` };
+});
+
+const hearsay = (args: readonly string[], input = ''): Promise<Outcome> => run(args, { env, input });
+
+test('every key has one line, and every line of a key is that key', () => {
+  const part = fc.constantFrom('"', '\\', 'n', '\n', '\r', ' ', '\0', '\u009b', '\u2028', 'ü', '""', '"\\n"');
+  fc.assert(
+    fc.property(fc.oneof(fc.string({ unit: part }), fc.string(), fc.string({ unit: part }).map(keyLine)), (key) => {
+      const line = keyLine(key);
+      expect(line).not.toMatch(/^$|[\r\n]/);
+      expect(keyOfLine(line)).toBe(key);
+    }),
+    { numRuns: 5_000 },
+  );
+  expect(['user:1', 'two words', '"quoted"', 'ü'].map(keyLine)).toEqual(['user:1', 'two words', '"quoted"', 'ü']);
+});
+
+test('del, enable and disable take several keys, and those on standard input', async () => {
+  const keys = [
+    '',
+    'a b',
+    '"quoted"',
+    '"',
+    'line\nend',
+    "it's",
+    'ü',
+    ...Array.from({ length: 200 }, (_, i) => `k${i}`),
+  ];
+  await store.batch(() => {
+    for (const key of keys) store.register(key).set(1);
+    store.register('stays').set(1);
+  });
+  expect(await hearsay(['del', 'k0', 'k1', '--json'])).toMatchObject({
+    code: 0,
+    out: expect.stringMatching(/^\{"key":"k0",.*\n\{"key":"k1",.*\n$/),
+  });
+  const listed = await hearsay(['ls', '--keys', '--all']);
+  expect(listed.out.split('\n')).toHaveLength(keys.length);
+  expect(await hearsay(['del', '-'], listed.out.replace('stays\n', '\r\n'))).toMatchObject({
+    code: 0,
+    out: '',
+    err: '',
+  });
+  expect([...store.keys()]).toEqual(['stays']);
+  await hearsay(['enable', '-'], 'one\ntwo');
+  expect([store.flag('one').get(), store.flag('two').get()]).toEqual([true, true]);
+  await hearsay(['disable', 'one', 'two']);
+  expect([store.flag('one').get(), store.flag('two').get()]).toEqual([false, false]);
+});
+
+test('with a pipe, - is the keys in it, also where there is a key of that name; that one is named after --', async () => {
+  await store.batch(() => {
+    for (const key of ['-', 'a', 'b']) store.register(key).set(1);
+  });
+  expect(await hearsay(['del', '-'], 'a\n')).toMatchObject({ code: 0, out: '', err: '' });
+  expect(await hearsay(['enable', '-'], 'dark\n')).toMatchObject({ code: 0, out: '', err: '' });
+  expect([...store.keys()]).toEqual(['-', 'b', 'dark']);
+  await hearsay(['disable', '-'], 'dark\n');
+  await hearsay(['del', '-']);
+  expect([...store.keys()]).toEqual(['-', 'b']);
+  await hearsay(['del', '--', '-'], 'b\n');
+  expect([...store.keys()]).toEqual(['b']);
+});
+
+test.skipIf(process.platform === 'win32')('without a pipe, - is the key of that name where there is one', async () => {
+  await store.register('-').set(1);
+  expect(await run(['del', '-'], { env, first: 'exec < /dev/null' })).toMatchObject({ code: 0, err: '' });
+  expect([...store.keys()]).toEqual([]);
+});
+
+test('a session goes through many keys', async () => {
+  for (const key of ['a', 'b', 'c']) await store.register(key).set(1);
+  const file = join(temporaryDir(), 'session');
+  expect(await hearsay(['del', 'a', 'b', 'c', '--session', file])).toMatchObject({ code: 0, out: '', err: '' });
+  expect([...store.keys()]).toEqual([]);
+  expect(await hearsay(['get', 'a', '--session', file])).toMatchObject({ err: expect.stringContaining('[NotFound]') });
+});
+
+test('a command that writes beside another type says so, and what was probably meant', async () => {
+  const cases: [args: string[], told: string[]][] = [
+    [['set', 'visits', '10'], []],
+    [
+      ['incr', 'visits'],
+      ['visits also has a register', 'hearsay incr visits 10', 'hearsay del visits --type register'],
+    ],
+    [
+      ['set', 'visits', '5'],
+      ['also has a counter', 'hearsay incr visits 4'],
+    ],
+    [
+      ['add', 'visits', 'x'],
+      ['also has a counter', 'also has a register'],
+    ],
+    [['set', 'user 1', '{"name":"Ann"}'], []],
+    [['set', 'user 1', 'Bob', '--field', 'name'], ["'user 1' also has a register"]],
+    [['incr', 'user 1', '--field', 'name'], ["'user 1' --field name also has a register"]],
+    [['enable', 'dark'], []],
+    [['disable', 'dark', '--type', 'flag-disable-wins'], ['also has a flag,']],
+    [['incr', 'visits', '--json'], []],
+  ];
+  for (const [args, told] of cases) {
+    const { code, err } = await hearsay(args);
+    expect({ args, code }).toEqual({ args, code: 0 });
+    if (told.length === 0) expect({ args, err }).toEqual({ args, err: '' });
+    for (const text of told) expect(err).toContain(text);
+  }
+});
+
+test('a token that is for some keys only is enough to write them, without a word', async () => {
+  const key = generateKey();
+  const keyed = await openStore({ storage: 'memory', key, alone: true, listen: { port: 0 } });
+  const token = createToken(key, { mode: 'write', prefixes: ['user:'], expiresMs: null }).text();
+  const further = { HEARSAY_URL: `http://127.0.0.1:${keyed.port}`, HEARSAY_TOKEN: token };
+  for (const args of [
+    ['set', 'user:1', 'x'],
+    ['set', 'user:2', 'x', '--field', 'name'],
+  ])
+    expect(await run(args, { env: further })).toMatchObject({ code: 0, out: '', err: '' });
+});
+
+test('who asks with a wildcard is told of prefixes, where nothing was found', async () => {
+  await store.register('user:1').set(1);
+  for (const args of [['ls'], ['export'], ['get'], ['del'], ['find', '--prefix']]) {
+    const { err } = await hearsay([...args, 'user:*']);
+    expect({ args, err }).toEqual({ args, err: expect.stringMatching(/no wildcards.*: hearsay .* ?user:\n$/) });
+  }
+  await store.register('user:*').set(1);
+  expect(await hearsay(['ls', 'user:*'])).toMatchObject({ out: 'user:*\tregister\t1\n', err: '' });
+});

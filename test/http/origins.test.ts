@@ -1,0 +1,80 @@
+/**
+ * Which web pages may sync with a node, and use its API: those that it serves itself, under whatever name, once they can prove
+ * something; and nobody who only made a browser talk to this machine.
+ */
+import { once } from 'node:events';
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { WebSocket } from 'ws';
+import { generateKey, open, type Store } from '../../src/index.ts';
+import { ask } from '../support/http-fake.ts';
+
+const LISTED = 'https://app.example';
+const HEARD = 'heard';
+const FORBIDDEN = 'OriginForbidden';
+
+let keyed: Store;
+let keyless: Store;
+beforeAll(async () => {
+  keyed = await open({ storage: 'memory', key: generateKey(), listen: { port: 0, cors: [LISTED] } });
+  keyless = await open({ storage: 'memory', listen: { port: 0 } });
+});
+afterAll(() => Promise.all([keyed, keyless].map((store) => store.close())));
+
+const portOf = (store: Store): number => store.port ?? 0;
+
+/** What a page gets at `/v1/sync`: a node's first word, or a close with a reason. PORT stands for the node's own. */
+async function synced(store: Store, headers: Readonly<Record<string, string>>): Promise<string> {
+  const filled = Object.entries(headers).map(([name, value]) => [name, value.replace('PORT', String(portOf(store)))]);
+  const page = new WebSocket(`ws://127.0.0.1:${portOf(store)}/v1/sync`, 'hearsay.1', {
+    headers: Object.fromEntries(filled) as Record<string, string>,
+  });
+  const closed = once(page, 'close').then(([, reason]) => String(reason).replace(/:.*/s, ''));
+  const heard = once(page, 'message').then(() => HEARD);
+  const told = await Promise.race([closed, heard]);
+  page.terminate();
+  return told;
+}
+
+describe('a page may sync', () => {
+  test.each([
+    ['of the node, by its address', { host: '127.0.0.1:PORT', origin: 'http://127.0.0.1:PORT' }, HEARD, HEARD],
+    ['of the node, by localhost', { host: 'localhost:PORT', origin: 'http://localhost:PORT' }, HEARD, HEARD],
+    // With a key a stranger who made his name point here has nothing to prove; without one nobody has to.
+    ['of the node, by a name', { host: 'kitchen.lan:PORT', origin: 'http://kitchen.lan:PORT' }, HEARD, FORBIDDEN],
+    ['of an origin in cors', { origin: LISTED, 'sec-fetch-site': 'cross-site' }, HEARD, FORBIDDEN],
+    ['of another site', { origin: 'https://evil.example' }, FORBIDDEN, FORBIDDEN],
+    ['of another port', { host: 'localhost:PORT', origin: 'http://localhost:1' }, FORBIDDEN, FORBIDDEN],
+    ['of another scheme', { host: 'localhost:PORT', origin: 'https://localhost:PORT' }, FORBIDDEN, FORBIDDEN],
+    ['of a file', { origin: 'null' }, FORBIDDEN, FORBIDDEN],
+    ['that is framed', { host: 'x:1', origin: 'http://x:1', 'sec-fetch-site': 'cross-site' }, FORBIDDEN, FORBIDDEN],
+  ] as const)('%s %j: with a key %s, without %s', async (_, headers, withKey, without) => {
+    expect([await synced(keyed, headers), await synced(keyless, headers)]).toEqual([withKey, without]);
+  });
+});
+
+describe('a page of the node, by a name', () => {
+  const page = { host: 'kitchen.lan', origin: 'http://kitchen.lan', 'sec-fetch-site': 'same-origin' };
+
+  test('uses the API with a token, and never without one', async () => {
+    const authorization = `Bearer ${await keyed.createToken({ name: 'phone', mode: 'read' })}`;
+    expect((await ask(portOf(keyed), '/v1/status', { headers: { ...page, authorization } })).status).toBe(200);
+    for (const store of [keyed, keyless]) {
+      const { json } = await ask(portOf(store), '/v1/status', { headers: page });
+      expect(json.code).toBe('ForeignPage');
+    }
+  });
+
+  test('watches with a token among the sub-protocols, which is all that a page can send', async () => {
+    const token = await keyed.createToken({ name: 'phone', mode: 'read' });
+    const watch = (bearer: string): WebSocket =>
+      new WebSocket(`ws://127.0.0.1:${portOf(keyed)}/v1/watch`, ['hearsay.watch.1', bearer], { headers: page });
+    const watching = watch(`hearsay.bearer.${token}`);
+    await once(watching, 'open');
+    watching.terminate();
+    const stranger = watch('nothing');
+    stranger.on('error', () => {});
+    const [, { statusCode }] = (await once(stranger, 'unexpected-response')) as [unknown, { statusCode: number }];
+    expect(statusCode).toBe(403);
+    stranger.terminate();
+  });
+});

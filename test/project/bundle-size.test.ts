@@ -1,0 +1,43 @@
+/**
+ * Holds dist/browser small: a page waits for it, often on a phone. What counts is what is loaded at once to open a store, write, keep it in
+ * IndexedDB and sync: index.js, and whatever is imported statically from there. A token needs the seal besides.
+ */
+import { readdirSync, readFileSync } from 'node:fs';
+import { fileURLToPath } from 'node:url';
+import { gzipSync } from 'node:zlib';
+import { expect, test } from 'vitest';
+
+/** Raising one is a decision: each kilobyte is waited for. */
+const GZIP_BYTES_MAX = { page: 107_000, seal: 11_800 } as const;
+
+const BUILD = fileURLToPath(new URL('../../dist/browser/', import.meta.url));
+
+/** The names of the files that are loaded when `name` is. */
+function loadedWith(name: string, names = new Set<string>()): ReadonlySet<string> {
+  if (names.has(name)) return names;
+  names.add(name);
+  const text = readFileSync(BUILD + name, 'utf8');
+  for (const [, imported = ''] of text.matchAll(/\b(?:from|import)\s*["'`]\.\/([\w.-]+)["'`]/g))
+    loadedWith(imported, names);
+  return names;
+}
+
+const gzipBytesOf = (names: Iterable<string>): number =>
+  [...names].reduce((sum, name) => sum + gzipSync(readFileSync(BUILD + name), { level: 9 }).length, 0);
+
+const atOnce = loadedWith('index.js');
+
+test(`what a page loads at once is at most ${GZIP_BYTES_MAX.page} bytes when gzipped`, () => {
+  const bytes = gzipBytesOf(atOnce);
+  console.log(`hearsay in a page: ${bytes} bytes gzipped (at most ${GZIP_BYTES_MAX.page})`);
+  expect(bytes).toBeGreaterThan(10_000);
+  expect(bytes).toBeLessThanOrEqual(GZIP_BYTES_MAX.page);
+});
+
+test(`a token adds at most ${GZIP_BYTES_MAX.seal} bytes`, () => {
+  const seal = readdirSync(BUILD).find((name) => name.startsWith('seal-')) ?? 'seal is missing';
+  const bytes = gzipBytesOf([...loadedWith(seal)].filter((name) => !atOnce.has(name)));
+  console.log(`the seal in a page: ${bytes} bytes gzipped (at most ${GZIP_BYTES_MAX.seal})`);
+  expect(bytes).toBeGreaterThan(1_000);
+  expect(bytes).toBeLessThanOrEqual(GZIP_BYTES_MAX.seal);
+});

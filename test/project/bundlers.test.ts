@@ -1,0 +1,37 @@
+/** Next.js bundles the Node build, also for client components, and fails on every import that it cannot resolve. */
+import { readFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { expect, test } from 'vitest';
+
+const ROOT = fileURLToPath(new URL('../..', import.meta.url));
+const manifest = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8')) as Record<string, object>;
+const OPTIONAL = Object.keys({ ...manifest['peerDependencies'], ...manifest['optionalDependencies'] });
+const IMPORT = /(?:\bfrom |^import |\bimport\(\s*(\/\* webpackIgnore: true \*\/)?\s*)'([^']+)'/gm;
+
+/** The code of the built files that a bundler reaches from the package's main entry, without comment lines. */
+function reached(): Map<string, string> {
+  const files = new Map([[join(ROOT, 'dist/src/index.js'), '']]);
+  for (const file of files.keys()) {
+    const code = readFileSync(file, 'utf8').replace(/^\s*(\/\/|\/?\*).*$/gm, '');
+    files.set(file, code);
+    for (const [, , name = ''] of code.matchAll(IMPORT)) {
+      const path = join(dirname(file), name);
+      if (name.startsWith('.') && !files.has(path)) files.set(path, '');
+    }
+  }
+  return files;
+}
+
+test('the main entry tells bundlers to ignore every import of an optional package', () => {
+  const imports = [...reached()]
+    .flatMap(([file, code]) => Array.from(code.matchAll(IMPORT), ([, ignore, name = '']) => ({ file, name, ignore })))
+    .filter(({ name }) => OPTIONAL.some((optional) => `${name}/`.startsWith(`${optional}/`)));
+  expect(imports.map(({ name }) => name)).toContain('hyperswarm');
+  expect(imports.filter(({ ignore }) => ignore === undefined)).toEqual([]);
+});
+
+test('the main entry uses only import.meta.url, which bundlers provide', () => {
+  const files = [...reached()].filter(([, code]) => /import\.meta(?!\.url)/.test(code));
+  expect(files.map(([file]) => file)).toEqual([]);
+});

@@ -1,0 +1,184 @@
+/**
+ * The documents say what is so: every snippet in them is run, or is a script of this package. A new one fails here until it is
+ * told what to expect of it.
+ */
+import { execFile, spawn } from 'node:child_process';
+import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { createInterface } from 'node:readline';
+import { fileURLToPath } from 'node:url';
+import { promisify } from 'node:util';
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { LAN_ADDRESS, run, type StartedNode, startNode } from '../support/cli-process.ts';
+import { freeUdpPort, multicastProblem } from '../support/multicast.ts';
+
+const repository = fileURLToPath(new URL('../..', import.meta.url));
+const documents = ['README.md', ...readdirSync(join(repository, 'docs')).map((name) => `docs/${name}`)].filter((name) =>
+  name.endsWith('.md'),
+);
+
+const lanProblem = await multicastProblem(LAN_ADDRESS);
+
+interface Snippet {
+  readonly document: string;
+  readonly text: string;
+}
+
+const snippets = (language: string): Snippet[] =>
+  documents.flatMap((document) => {
+    const text = readFileSync(join(repository, document), 'utf8');
+    return Array.from(text.matchAll(new RegExp(`^\`\`\`${language}\n(.*?)^\`\`\``, 'gms')), ([, block = '']) => ({
+      document,
+      text: block,
+    }));
+  });
+
+/** A directory of an app that has installed the package. */
+let app: string;
+beforeAll(() => {
+  app = mkdtempSync(join(tmpdir(), 'hearsay-docs-'));
+  mkdirSync(join(app, 'node_modules'));
+  symlinkSync(repository, join(app, 'node_modules', 'hearsay'), 'junction');
+  for (const name of ['yjs', '@automerge'])
+    symlinkSync(join(repository, 'node_modules', name), join(app, 'node_modules', name), 'junction');
+  writeFileSync(join(app, 'package.json'), '{"type": "module"}');
+});
+afterAll(() => {
+  rmSync(app, { recursive: true, force: true });
+});
+
+describe('TypeScript in the documents', () => {
+  /** The line that a snippet prints; null for one that prints nothing. The first goes on watching for ever after it. */
+  const expected: readonly (readonly [document: string, line: string | null])[] = [
+    ['README.md', "hello [ 'milk' ]"],
+    ['docs/CLIENT.md', "greeting register { at: 1970-01-01T00:00:00.000Z, text: 'hello' }"],
+    ['docs/DOCUMENTS.md', null],
+    ['docs/DOCUMENTS.md', 'Tea'],
+    ['docs/DOCUMENTS.md', null],
+    ['docs/LIBRARY.md', 'hello'],
+    ['docs/LIBRARY.md', "Groceries 2 { logins: 1, name: 'Ann' }"],
+    ['docs/LIBRARY.md', "[ { title: 'Tea' }, 'rice', 'milk' ]"],
+    ['docs/LIBRARY.md', '-1 1'],
+    ['docs/LIBRARY.md', 'user:1'],
+    ['docs/LIBRARY.md', 'true'],
+    ['docs/TESTING.md', null],
+  ];
+
+  test('is all run here', () => {
+    expect(snippets('ts').map(({ document }) => document)).toEqual(expected.map(([document]) => document));
+  });
+
+  test.each(expected.map(([document, line], i) => [document, i, line] as const))(
+    '%s (snippet %i) prints %s',
+    async (_, i, line) => {
+      // What it is written in is JavaScript as well; its types are checked below. It must not meet a node that runs here.
+      const text = (snippets('ts')[i]?.text ?? '').replace('127.0.0.1:7717', '127.0.0.1:9');
+      writeFileSync(join(app, `${i}.js`), text);
+      const child = spawn(process.execPath, [`${i}.js`], { cwd: app, stdio: ['ignore', 'pipe', 'inherit'] });
+      const ended = new Promise((resolve) => void child.once('close', resolve));
+      const { done, value } = await createInterface({ input: child.stdout })[Symbol.asyncIterator]().next();
+      expect(done === true ? null : value).toBe(line);
+      if (line === null) expect(await ended).toBe(0);
+      child.kill();
+      await ended;
+    },
+    30_000,
+  );
+
+  test('has the types it is written with', async () => {
+    const files = snippets('ts').map(({ text }, i) => {
+      writeFileSync(join(app, `${i}.ts`), text);
+      return `${i}.ts`;
+    });
+    const compiler = join(repository, 'node_modules', 'typescript', 'bin', 'tsc');
+    const options = '--noEmit --strict --target es2023 --module nodenext --skipLibCheck --types node --typeRoots'.split(
+      ' ',
+    );
+    const types = join(repository, 'node_modules', '@types');
+    await promisify(execFile)(process.execPath, [compiler, ...options, types, ...files], { cwd: app });
+  });
+});
+
+describe('commands in the documents', () => {
+  const lines = snippets('sh').flatMap(({ text }) => text.split('\n').filter((line) => line !== ''));
+  let nodes: StartedNode[] = [];
+  beforeAll(async () => {
+    const first = await startNode(['--dir', join(app, 'first')]);
+    nodes = [first, await startNode(['--dir', join(app, 'second'), '--join', first.url])];
+  });
+  afterAll(async () => {
+    await Promise.all(nodes.map((node) => node.stop()));
+  });
+
+  test('npm scripts are there', () => {
+    const { scripts } = JSON.parse(readFileSync(join(repository, 'package.json'), 'utf8')) as { scripts: object };
+    const named = lines.flatMap((line) => Array.from(line.matchAll(/\bnpm (?:run )?(\w+)/g), ([, name]) => name));
+    expect(named).not.toEqual([]);
+    for (const name of named) if (name !== 'ci') expect(Object.keys(scripts)).toContain(name);
+  });
+
+  test.skipIf(lanProblem !== undefined).each([
+    ['README.md', '## Three machines'],
+    ['docs/CLUSTER.md', '## Start one'],
+  ])(
+    '%s: %s, also where a node was tried before',
+    async (document, heading) => {
+      const text = readFileSync(join(repository, document), 'utf8');
+      const [, options = ''] = /```sh\nnpm start -- (.*)\n/.exec(text.slice(text.indexOf(heading))) ?? [];
+      const lan = ['--lan-port', String(await freeUdpPort())];
+      const dirs = ['ann', 'bob'].map((name) => join(app, `${document.replace('/', '-')}-${name}`));
+      for (const dir of dirs) {
+        const tried = await startNode(['--dir', dir]);
+        await run(['set', dir, 'kept', '--url', tried.url]);
+        await tried.stop();
+      }
+      const [annDir = '', bobDir = ''] = dirs;
+      const ann = await startNode(['--dir', annDir, ...options.split(' '), ...lan]);
+      const { key } = JSON.parse((await run(['invite', '--json', '--url', ann.url])).out) as { key: string };
+      const bob = await startNode(['--dir', bobDir, '--lan', ...lan], { env: { HEARSAY_KEY: key } });
+      expect(await bob.line()).toContain('"ready"');
+      while ((await run(['ls', '--keys', '--url', ann.url])).out !== `${dirs.join('\n')}\n`);
+      await Promise.all([ann.stop(), bob.stop()]);
+      await (await startNode(['--dir', annDir, '--lan', ...lan])).stop();
+    },
+    60_000,
+  );
+
+  test('no command is of another kind', () => {
+    expect(lines.filter((line) => !/^(npm|npx hearsay|curl) /.test(line))).toEqual([]);
+  });
+
+  // A shell of POSIX, and the curl that most systems have.
+  test.skipIf(process.platform === 'win32').each(lines.filter((line) => /^(npx hearsay|curl) /.test(line)))(
+    '%s',
+    async (line) => {
+      const [first, second] = nodes;
+      const command = line
+        // As many as it takes to see that it runs.
+        .replace('--runs 500', '--runs 20')
+        // By its own name, as npx runs it: it has to be executable.
+        .replace(/^npx hearsay/, '"$PROGRAM"')
+        .replace('http://127.0.0.1:7718', second?.url ?? '')
+        .replace('http://127.0.0.1:7717', first?.url ?? '')
+        .replace('localhost:7717', `127.0.0.1:${first?.port}`)
+        .replace(/^curl/, 'curl -sS --fail-with-body');
+      const env = {
+        ...process.env,
+        PROGRAM: join(repository, 'dist', 'bin', 'hearsay.js'),
+        HEARSAY_URL: first?.url,
+      };
+      // The second node hears of it a moment later: the reader of the document types slower than this.
+      for (;;) {
+        const outcome = await promisify(execFile)('sh', ['-c', command], { cwd: app, env }).catch(
+          (error: unknown) => error,
+        );
+        if (!line.includes('7718') || !(outcome instanceof Error)) {
+          expect(outcome).not.toBeInstanceOf(Error);
+          return;
+        }
+      }
+    },
+    60_000,
+  );
+});

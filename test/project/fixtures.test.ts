@@ -1,0 +1,279 @@
+/**
+ * What released versions have written is read for ever (docs/UPGRADING.md): messages, conversations, stores, and what users
+ * keep. Each release has a folder of bytes in test/fixtures, and all of them are read here by the code of now.
+ */
+import { hex, unhex } from '../../src/protocol/terms.ts';
+import { cpSync, readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { describe, expect, test } from 'vitest';
+import { unpack } from 'msgpackr';
+import { toByteString } from '../../crdts/bytes.ts';
+import { actorFrom } from '../../crdts/dot.ts';
+import { Replica as Changing } from '../../crdts/replica.ts';
+import { readPacket } from '../../src/discovery/dns-sd.ts';
+import { Responder } from '../../src/transport/noise.ts';
+import { verifyToken } from '../../src/auth/issuer.ts';
+import { parseKey } from '../../src/auth/key.ts';
+import { nodePrimitives } from '../../src/auth/node-primitives.ts';
+import { type TokenClaims, parseToken } from '../../src/auth/token.ts';
+import { decodeFrame, encodeMessage, MESSAGE_TYPES } from '../../src/protocol/codec.ts';
+import type { Message } from '../../src/protocol/messages.ts';
+import { decodeSession } from '../../src/quorum/session.ts';
+import type { ReplicaOptions } from '../../src/replica/contract.ts';
+import { decodePosition } from '../../src/replica/feed.ts';
+import { KEY_SPACES } from '../../src/sync/key-spaces.ts';
+import { openReadOnly } from '../../src/store/read-only.ts';
+import { restore } from '../../src/backup/restore.ts';
+import { parseSchedule, runSchedule } from '../../src/testing/index.ts';
+import { makeRelease, packetOf, proofOf } from '../support/make-fixtures.ts';
+import {
+  type BackupFixture,
+  clockJson,
+  dump,
+  FIXTURES,
+  holdingsOf,
+  load,
+  messageJson,
+  type Opened,
+  type Release,
+  releases,
+  type StoreFixture,
+  toJson,
+  valuesOf,
+} from '../support/release.ts';
+import { afterEachTidy, findingsIn, findingsInDir, openStore, temporaryDir } from '../support/stores.ts';
+import { StrictStore } from '../support/strict-store.ts';
+import { type WireNode, World } from '../support/wire.ts';
+
+afterEachTidy();
+
+const RELEASES = releases();
+const NEWEST = RELEASES.at(-1) as Release;
+
+/** What has come since the newest release, and so is in no folder yet: empty when a release is made. */
+const NEWER: { readonly messages: readonly Message['type'][]; readonly keySpaces: readonly string[] } = {
+  messages: ['trace', 'presence', 'seat', 'seat-left', 'arrived', 'linked'],
+  keySpaces: ['j', 'J', 'p', 'h', 'w', 'i'],
+};
+
+const optionsOf = (opened: Opened): Partial<ReplicaOptions> => ({ ...opened, random: () => 0.5 });
+
+/** A node of the code of now on a store of then. */
+function nodeOn(world: World, { opened, entries }: StoreFixture): WireNode {
+  const store = new StrictStore();
+  load(store, entries);
+  return world.node(opened.name, { ...optionsOf(opened), store });
+}
+
+function worldAt(atMs: number): World {
+  const world = new World();
+  world.beginMs = atMs;
+  return world;
+}
+
+/** A new store is made of the files, which holds what it should. */
+async function expectRestored({ files, values }: BackupFixture): Promise<void> {
+  const scratch = temporaryDir();
+  const named = files.map((bytes, i) => {
+    writeFileSync(join(scratch, `${i}.backup`), unhex(bytes));
+    return join(scratch, `${i}.backup`);
+  });
+  const dir = join(scratch, 'restored');
+  await restore({ dir, files: named });
+  const store = await openReadOnly({ dir });
+  const read = Array.from(store.scan(), ({ key, type, value }) => ({ key, type, value: toJson(value()) }));
+  expect(values).toMatchObject(read);
+  await store.close();
+  expect(await findingsInDir(dir)).toEqual([]);
+}
+
+describe.each(RELEASES)('what version $version has written', (release) => {
+  test.each(release.messages)('[PROTOCOL] a message is read: $name', ({ bytes, number, message: said }) => {
+    const frame = decodeFrame(unhex(bytes));
+    expect(frame.number).toBe(number);
+    const message = frame.message as Message;
+    expect(messageJson(message)).toMatchObject(said as object);
+    // Written now it is the same, but for items that may have been added behind: those who read the old one read it too.
+    const then = unpack(unhex(bytes)) as unknown[];
+    const now = unpack(Uint8Array.from(encodeMessage(message, number))) as unknown[];
+    expect(now.slice(0, then.length)).toEqual(then);
+  });
+
+  test.each(release.conversations)('[PROTOCOL] a conversation is understood: $name', (conversation) => {
+    const { speaker, listener, frames, values } = conversation;
+    const world = worldAt(conversation.atMs);
+    const node = world.node(listener.name, optionsOf(listener));
+    const link = world.newLink();
+    node.strangers.set(link, () => {});
+    const { node: id, role, grant = listener.grant } = speaker;
+    node.replica.connect(link, world.now(), false, { node: id, role, ...(grant !== undefined && { grant }) });
+    for (const [afterMs, bytes] of frames) {
+      world.run(afterMs - world.monoMs);
+      node.replica.receive(link, unhex(bytes), world.now());
+      world.settle();
+    }
+    expect(node.closed).toEqual([]);
+    expect(valuesOf(node.replica, world.now().wallMs)).toMatchObject(values);
+    expect(findingsIn(node.store)).toEqual([]);
+  });
+
+  describe.each(release.stores)('the store of $name', (fixture) => {
+    test('[STORAGE] opens, and holds what it held', () => {
+      const node = nodeOn(worldAt(fixture.atMs), fixture);
+      expect(holdingsOf(node.replica, fixture.atMs)).toMatchObject(fixture.holds);
+      expect(findingsIn(node.store)).toEqual([]);
+    });
+
+    test('[STORAGE] can be written to, and opened again', () => {
+      const world = worldAt(fixture.atMs);
+      const node = nodeOn(world, fixture);
+      const key = `${fixture.opened.interests?.[0] ?? ''}new`;
+      node.data.register(key).set('written by a later version');
+      node.data.counter(key).add(7);
+      node.data.set(key).add('x');
+      for (const { key: old, type } of fixture.holds.values as { key: string; type: string }[]) {
+        if (type === 'register') node.data.register(old).delete();
+      }
+      world.settle();
+      expect(findingsIn(node.store)).toEqual([]);
+      const again = nodeOn(worldAt(fixture.atMs), { ...fixture, entries: dump(node.store) });
+      expect(again.replica.node).toBe(fixture.holds.node);
+      expect(again.data.register(key).get()).toBe('written by a later version');
+      expect(again.data.counter(key).get()).toBe(7);
+      expect(Array.from(again.data.scan()).filter(({ type }) => type === 'register')).toHaveLength(1);
+      expect(again.data.key(key).has()).toBe(true);
+    });
+
+    test('[AE] is brought to a node that has nothing', () => {
+      const world = worldAt(fixture.atMs);
+      const node = nodeOn(world, fixture);
+      const other = world.node('another', {
+        ...optionsOf({ ...fixture.opened, role: 'member' }),
+        interests: undefined,
+      });
+      world.connect(node, other, fixture.opened.grant);
+      world.run(2_000);
+      expect([...node.closed, ...other.closed]).toEqual([]);
+      // A leaf speaks for itself alone: of the others' events it brings the records.
+      if (fixture.opened.role === 'member')
+        expect(clockJson(other.replica.engine.clock)).toEqual(clockJson(node.replica.engine.clock));
+      expect(valuesOf(other.replica, fixture.atMs)).toEqual(valuesOf(node.replica, fixture.atMs));
+      expect(findingsIn(other.store)).toEqual([]);
+    });
+  });
+
+  test('[STORAGE] the file of LMDB opens as a store, is written to, and opened again', async () => {
+    const dir = temporaryDir();
+    cpSync(release.storeDir, dir, { recursive: true });
+    const [{ holds, opened }] = release.stores as [StoreFixture];
+    const store = await openStore({ dir, name: opened.name });
+    // What had a time to live has lived, now as at the time of the fixture.
+    const read = Array.from(store.scan(), ({ key, type, value }) => ({ key, type, value: toJson(value()) }));
+    expect(holds.values).toMatchObject(read);
+    expect(store.status()).toMatchObject({ node: holds.node, cluster: holds.cluster, wentBack: false });
+    await store.register('new').set('written by a later version');
+    await store.close();
+    const again = await openStore({ dir, name: opened.name });
+    expect(again.register('new').get()).toBe('written by a later version');
+    expect(Array.from(again.scan()).length).toBe(read.length + 1);
+  });
+
+  test.each(release.backups)('[BACKUP] is restored: $name', expectRestored);
+
+  test('[TRUST] the key is still that of the same cluster', () => {
+    const { key } = release.files;
+    expect(hex(parseKey(key.text).discoveryTag)).toBe(key.discoveryTag);
+  });
+
+  test.each(release.files.tokens)('[TRUST] a token is accepted: $claims.id', ({ text, claims }) => {
+    const key = parseKey(release.files.key.text);
+    const at = { isRevoked: () => false, nowMs: Date.UTC(2025, 11) };
+    expect(verifyToken(text, key, at)).toMatchObject(claims as TokenClaims);
+  });
+
+  test('[SESSION] tokens of sessions and positions of feeds are read', () => {
+    const { cluster, sessions, positions } = release.files;
+    const bytesOf = (text: string): Uint8Array => Buffer.from(text, 'base64url');
+    for (const { token, clock } of sessions)
+      expect({
+        cluster: decodeSession(bytesOf(token)).cluster,
+        clock: clockJson(decodeSession(bytesOf(token)).clock),
+      }).toEqual({ cluster, clock });
+    for (const { text, clock } of positions) expect(clockJson(decodePosition(bytesOf(text)))).toEqual(clock);
+  });
+
+  test('[CRDTS] changes that an app has kept are merged', () => {
+    const { bytes, values } = release.files.changes;
+    const whole = bytes.at(-1) as string;
+    for (const [i, kept] of [bytes.slice(0, -1), [whole]].entries()) {
+      const replica = new Changing({
+        actor: actorFrom(new Uint8Array(8).fill(i)),
+        nowMs: () => Date.UTC(2025, 9, 9, 8),
+      });
+      for (const changes of kept) replica.merge(unhex(changes));
+      const read = Array.from(replica.scan(), ({ key, type, value }) => ({ key, type, value: toJson(value()) }));
+      expect(read).toEqual(values);
+    }
+  });
+
+  test('[SEAL] its challenge is answered, with what it expects to be told in the open', () => {
+    const { seal, key, tokens } = release.files;
+    const clusterKey = parseKey(key.text);
+    const token = parseToken((tokens[0] as { text: string }).text);
+    for (const [credentials, psk, open] of [
+      [{ kind: 'member', key: clusterKey }, clusterKey.sealPsk, seal.member],
+      [{ kind: 'leaf', token }, token.sealPsk(nodePrimitives), seal.leaf],
+    ] as const) {
+      const proof = proofOf(unhex(seal.challenge), credentials);
+      const opened = proof.subarray(0, -64);
+      // Behind the versions: whether it is a member or a leaf, and its claims.
+      expect(hex(opened).slice(14)).toBe(open.slice(14));
+      const prologue = Buffer.concat([unhex(seal.challenge), opened]);
+      expect(hex(new Responder(nodePrimitives, psk, prologue).read(proof.subarray(-64)) as Uint8Array)).toBe(seal.node);
+    }
+  });
+
+  test('[DISCOVERY] its announcement is heard', () => {
+    const { packet, from, sighting } = release.files.announcement;
+    expect(readPacket(packetOf(packet), from).sightings).toMatchObject([sighting]);
+  });
+
+  test('[SIMULATOR] a schedule that was kept runs', () => {
+    expect(runSchedule(parseSchedule(release.schedule)).failure?.message).toBeUndefined();
+  });
+});
+
+describe('the folders of released versions', () => {
+  const spacesOf = (entries: StoreFixture['entries']): string[] =>
+    entries.map(([key]) => toByteString(unhex(key)).slice(0, 1));
+
+  test('hold every type of message that the newest release knows', () => {
+    const kept = new Set(NEWEST.messages.map(({ message }) => (message as Message).type));
+    expect([...kept, ...NEWER.messages].toSorted()).toEqual(MESSAGE_TYPES.toSorted());
+  });
+
+  test('hold keys of every kind that the newest release stores', () => {
+    const kept = new Set(NEWEST.stores.flatMap(({ entries }) => spacesOf(entries)));
+    expect([...kept, ...NEWER.keySpaces].toSorted()).toEqual(Object.keys(KEY_SPACES).toSorted());
+  });
+
+  test('are made by a script that still works, and leaves out nothing that there is now', async () => {
+    const { messages, stores, backups } = makeRelease();
+    for (const backup of backups) await expectRestored(backup);
+    const types = new Set(messages.map(({ message }) => (message as Message).type));
+    expect([...types].toSorted()).toEqual(MESSAGE_TYPES.toSorted());
+    const spaces = new Set(stores.flatMap(({ entries }) => spacesOf(entries)));
+    expect([...spaces].toSorted()).toEqual(Object.keys(KEY_SPACES).toSorted());
+  });
+
+  test('are there for each release, and the commit of each is known', () => {
+    const commits = JSON.parse(readFileSync(`${FIXTURES}/releases.json`, 'utf8')) as Record<string, string>;
+    const changelog = readFileSync(new URL('../../CHANGELOG.md', import.meta.url), 'utf8');
+    const released = Array.from(changelog.matchAll(/^## \[?(\d+\.\d+\.\d+)/gm), ([, version]) => version as string);
+    const versions = RELEASES.map(({ version }) => version);
+    expect(versions).toEqual(expect.arrayContaining([...released, ...Object.keys(commits)]));
+    // A commit cannot name itself: that of the newest is noted by the next.
+    expect(Object.keys(commits)).toEqual(expect.arrayContaining(versions.slice(0, -1)));
+    for (const commit of Object.values(commits)) expect(commit).toMatch(/^[0-9a-f]{40}$/);
+  });
+});

@@ -1,0 +1,117 @@
+/** What waits for members (src/quorum/requests.ts), between replicas over real messages; what interleaves is the simulator's. */
+import type { Outcome, RequestId } from '../../src/protocol/terms.ts';
+import { describe, expect, it } from 'vitest';
+import type { Dot } from '../../crdts/dot.ts';
+import { endOfPrefix, keyPrefix, typed } from '../../crdts/path.ts';
+import { addToCounter } from '../../crdts/types/counter.ts';
+import { decodeFrame } from '../../src/protocol/codec.ts';
+import { OPERATION_TTL_MS, OPERATIONS_MAX, Operations } from '../../src/quorum/operations.ts';
+import { World, type WireNode } from '../support/wire.ts';
+
+const RANGE = { start: keyPrefix('x'), end: endOfPrefix(keyPrefix('x')) };
+
+function mesh(count: number): { world: World; nodes: WireNode[] } {
+  const world = new World();
+  const nodes = Array.from({ length: count }, (_, i) => world.node(`n${i}`));
+  for (const [i, a] of nodes.entries()) for (const b of nodes.slice(i + 1)) world.connect(a, b);
+  world.run(1_000);
+  return { world, nodes };
+}
+
+const outcomeOf = ({ outcomes }: WireNode, request: RequestId): Outcome | undefined =>
+  outcomes.find((outcome) => outcome.request === request);
+
+describe('an operation', () => {
+  it('[ONCE] that came with a later event of the same record counts as done, also without a round', () => {
+    const { world, nodes } = mesh(2);
+    const [a, b] = nodes as [WireNode, WireNode];
+    const add = addToCounter(typed(keyPrefix('orders'), 'counter'), 1);
+    const isHereAt = ({ replica }: WireNode, id: string): boolean | undefined =>
+      new Operations(replica.engine, replica.identity).earlier(id, [add], world.now().wallMs)?.isHere;
+    const operations = new Operations(a.replica.engine, a.replica.identity);
+    // Both are in one push, and the first event of the counter has been replaced by then.
+    const [first] = ['1', '2'].map((id) =>
+      a.replica.write(operations.remembered(id, [add], world.now().wallMs), world.now()),
+    ) as [Dot[], Dot[]];
+    world.tap = ({ bytes, message }) => (message?.type === 'begin' || message?.type === 'complete' ? null : bytes);
+    world.settle();
+    expect(b.data.counter('orders').get()).toBe(2);
+    expect(first.every(({ actor, n }) => b.replica.engine.clock.has(actor, n))).toBe(false);
+    expect([isHereAt(b, '1'), isHereAt(b, '2'), isHereAt(b, '3')]).toEqual([true, true, undefined]);
+  });
+
+  it('is refused where too many have a name, until the first of them is forgotten', () => {
+    const { replica } = new World().node('a');
+    const operations = new Operations(replica.engine, replica.identity);
+    for (let i = 0; i < OPERATIONS_MAX; i++) operations.remembered(`${i}`, [], i);
+    const facts = { limit: OPERATIONS_MAX, retryMs: 1_000 };
+    expect(() => operations.remembered('one more', [], OPERATION_TTL_MS - 1_000)).toThrow(
+      expect.objectContaining({ code: 'Overloaded', facts }),
+    );
+    expect(operations.remembered('one more', [], OPERATION_TTL_MS)).toHaveLength(1);
+  });
+});
+
+describe('a read', () => {
+  it('in sync costs one small message each way, however much there is', () => {
+    const { world, nodes } = mesh(2);
+    const [a] = nodes as [WireNode, WireNode];
+    for (let i = 0; i < 200; i++) a.data.set('x').add(i);
+    world.run(1_000);
+    const before = world.bytes;
+    const request = a.replica.read(RANGE, 2, Infinity, world.now());
+    world.settle();
+    expect(outcomeOf(a, request)).toMatchObject({ isReached: true, required: 2 });
+    expect(world.bytes - before).toBeLessThan(40);
+  });
+
+  it('asks no more members than it needs, and another when one is silent', () => {
+    const { world, nodes } = mesh(4);
+    const [a] = nodes as [WireNode, ...WireNode[]];
+    const asked: string[] = [];
+    let silent: string | null = null;
+    world.tap = ({ to, bytes }) => {
+      if (decodeFrame(bytes).message?.type === 'fetch') {
+        asked.push(to);
+        silent ??= to;
+      }
+      return to === silent ? null : bytes;
+    };
+    const request = a.replica.read(RANGE, 2, Infinity, world.now());
+    world.settle();
+    expect(asked).toHaveLength(1);
+    expect(outcomeOf(a, request)).toBeUndefined();
+    world.run(200);
+    expect(outcomeOf(a, request)).toMatchObject({ isReached: true });
+    expect(asked.length).toBeLessThanOrEqual(3);
+  });
+
+  it('stops asking first whom it asked in vain', () => {
+    const { world, nodes } = mesh(3);
+    const [a] = nodes as [WireNode, ...WireNode[]];
+    const asked: string[] = [];
+    world.tap = ({ to, bytes }) => {
+      if (decodeFrame(bytes).message?.type === 'fetch') asked.push(to);
+      return null;
+    };
+    // Nobody answers until every breaker is open.
+    for (let i = 0; i < 6; i++) {
+      a.replica.read(RANGE, 3, world.now().monoMs + 10, world.now());
+      world.run(20);
+    }
+    expect(a.replica.status(world.now()).counts['read: breaker opened']).toBe(2);
+    expect(a.replica.status(world.now()).counts['quorum: not reached in time']).toBe(6);
+  });
+
+  it('of thousands at once is refused', () => {
+    const { world, nodes } = mesh(1);
+    const [a] = nodes as [WireNode];
+    for (let i = 0; i < 10_000; i++) a.replica.awaitCopies([], 2, Infinity, world.now());
+    expect(() => a.replica.awaitCopies([], 2, Infinity, world.now())).toThrow(
+      expect.objectContaining({ code: 'Overloaded' }),
+    );
+    expect(() => a.replica.read(RANGE, 2, Infinity, world.now())).toThrow(
+      expect.objectContaining({ code: 'Overloaded' }),
+    );
+  });
+});

@@ -1,0 +1,215 @@
+/**
+ * Leaves that go on in the seat of one before: what many visits leave behind is that of few. Rules and states: src/replica/own-writer-id.ts,
+ * src/replica/writer-ids.ts; under faults the simulator has them (profile `visits`).
+ */
+import { describe, expect, it } from 'vitest';
+import { MemoryStore } from '../../crdts/memory.ts';
+import { Clock } from '../../crdts/clock.ts';
+import { type Actor, actorFrom } from '../../crdts/dot.ts';
+import type { Grant } from '../../src/cluster/grants.ts';
+import { encodeClock } from '../../src/sync/link.ts';
+import { ScriptedPeer } from '../support/scripted-peer.ts';
+import { World, type WireNode } from '../support/wire.ts';
+
+const NONE = new Uint8Array(0);
+const TOKEN: Grant = { id: '0123456789abcdef', mode: 'write', prefixes: [''], expiresMs: null };
+
+function cluster() {
+  const world = new World();
+  const member = world.node('m');
+  member.data.register('x').set(1);
+  const come = (options: Parameters<World['node']>[1] = {}, grant = TOKEN): WireNode => {
+    const leaf = world.node('l', { role: 'leaf', isFleeting: true, ...options });
+    world.connect(leaf, member, grant);
+    world.run(1_000);
+    return leaf;
+  };
+  const go = (leaf: WireNode): void => {
+    world.run(1_000);
+    leaf.replica.close(world.now());
+    world.settle();
+    world.nodes.splice(world.nodes.indexOf(leaf), 1);
+  };
+  const actors = (): number => member.replica.status(world.now()).actors;
+  return { world, member, come, go, actors };
+}
+
+const actorOf = ({ replica }: WireNode): unknown => replica.engine.actor;
+
+describe('a leaf whose store ends with it', () => {
+  it('leaves one actor and one chain, however often it comes', () => {
+    const { member, come, go, actors } = cluster();
+    for (let i = 1; i <= 30; i++) {
+      const leaf = come();
+      leaf.data.counter('visits').add(i);
+      go(leaf);
+    }
+    expect(member.data.counter('visits').get()).toBe(465);
+    expect(actors()).toBe(2);
+    expect([...member.replica.engine.rows('0', '1')].map(([, { entries }]) => entries.length)).toEqual([1, 1]);
+  });
+
+  it('takes the seat of another whose token and prefixes are the same, and no other', () => {
+    const { come, go } = cluster();
+    const first = come();
+    first.data.counter('visits').add(1);
+    const actor = actorOf(first);
+    go(first);
+    const strangers = [
+      come({}, { ...TOKEN, id: 'fedcba9876543210' }),
+      come({ interests: ['v'] }),
+      come({ isFleeting: false }),
+    ];
+    for (const leaf of strangers) leaf.data.counter('visits').add(1);
+    for (const leaf of strangers) expect(actorOf(leaf)).not.toBe(actor);
+    const next = come();
+    next.data.counter('visits').add(1);
+    expect(actorOf(next)).toBe(actor);
+    expect(next.data.counter('visits').get()).toBe(5);
+  });
+
+  it('has a seat for itself while it is there, and hands on one that it has not used', () => {
+    const { member, come, go } = cluster();
+    const first = come();
+    first.data.counter('visits').add(1);
+    const actor = actorOf(first);
+    go(first);
+    const [reader, writer] = [come(), come()];
+    writer.data.counter('visits').add(1);
+    expect(actorOf(writer)).not.toBe(actor);
+    go(reader);
+    const next = come();
+    next.data.counter('visits').add(1);
+    expect(actorOf(next)).toBe(actor);
+    next.replica.setAway(true, { monoMs: 0, wallMs: 0 });
+    expect(actorOf(next)).toBe(actor);
+    go(next);
+    expect(member.data.counter('visits').get()).toBe(3);
+  });
+
+  it('begins an actor of its own where it writes before it has what there is', () => {
+    const { world, member, come, go, actors } = cluster();
+    go(come());
+    const first = come();
+    first.data.counter('visits').add(1);
+    go(first);
+    const early = world.node('l', { role: 'leaf', isFleeting: true });
+    early.data.counter('visits').add(1);
+    world.connect(early, member, TOKEN);
+    world.run(1_000);
+    expect(actorOf(early)).not.toBe(null);
+    expect([actors(), member.data.counter('visits').get()]).toEqual([3, 2]);
+  });
+});
+
+describe('a leaf whose store is kept', () => {
+  it('goes on under its actor when it comes back, and when its user does', () => {
+    const { world, member, come, go, actors } = cluster();
+    const store = new MemoryStore();
+    for (let i = 0; i < 10; i++) {
+      const leaf = come({ store, isFleeting: false });
+      leaf.data.counter('visits').add(1);
+      world.run(1_000);
+      leaf.replica.setAway(true, world.now());
+      world.run(1_000);
+      expect(actorOf(leaf)).toBe(null);
+      leaf.replica.setAway(false, world.now());
+      world.run(1_000);
+      leaf.data.counter('visits').add(1);
+      go(leaf);
+    }
+    expect([actors(), member.data.counter('visits').get()]).toEqual([2, 20]);
+  });
+
+  it('takes a new one after it has written elsewhere', () => {
+    const { world, member, come, go, actors } = cluster();
+    const other = world.node('o');
+    world.connect(other, member);
+    const store = new MemoryStore();
+    const leaf = come({ store, isFleeting: false });
+    leaf.data.counter('visits').add(1);
+    go(leaf);
+    const away = world.node('l', { role: 'leaf', store });
+    world.connect(away, other, TOKEN);
+    world.run(1_000);
+    away.data.counter('visits').add(1);
+    go(away);
+    const before = actors();
+    const back = come({ store, isFleeting: false });
+    back.data.counter('visits').add(1);
+    world.run(1_000);
+    expect(actors()).toBe(before + 1);
+    expect([member, other, back].map(({ data }) => data.counter('visits').get())).toEqual([3, 3, 3]);
+  });
+
+  it('is not taken for two when its old profile is put back', () => {
+    const { world, member, come, go } = cluster();
+    const store = new MemoryStore();
+    const leaf = come({ store, isFleeting: false });
+    leaf.data.counter('visits').add(1);
+    go(leaf);
+    const old = new MemoryStore();
+    for (const [key, value] of store.range('', '\u0100')) old.put(key, value);
+    const later = come({ store, isFleeting: false });
+    later.data.counter('visits').add(10);
+    go(later);
+    const restored = come({ store: old, isFleeting: false });
+    restored.data.counter('visits').add(100);
+    world.run(1_000);
+    expect([member, restored].map(({ data }) => data.counter('visits').get())).toEqual([111, 111]);
+  });
+});
+
+describe('a seat', () => {
+  it('is not given by a member that has lost events since', () => {
+    const { member, come, go } = cluster();
+    const first = come();
+    first.data.counter('visits').add(1);
+    const actor = actorOf(first);
+    go(first);
+    member.replica.engine.shrinkToHeld(() => {});
+    const next = come();
+    next.data.counter('visits').add(1);
+    expect(actorOf(next)).not.toBe(actor);
+  });
+
+  it('is of no use to a leaf that is to hold other keys', () => {
+    const { world, member, come, go } = cluster();
+    const first = come({ interests: ['v'] });
+    first.data.counter('visits').add(1);
+    first.data.counter('visits').add(1);
+    const actor = actorOf(first);
+    go(first);
+    const next = come({ interests: ['v'] });
+    next.replica.hold(['v', 'x'], world.now());
+    world.settle();
+    expect(actorOf(next)).not.toBe(actor);
+    world.connect(next, member, TOKEN);
+    world.run(1_000);
+    next.data.counter('visits').add(1);
+    world.run(1_000);
+    expect([member, next].map(({ data }) => data.counter('visits').get())).toEqual([3, 3]);
+  });
+
+  it('that comes in the middle of a round waits for what its member had learned since the round began', () => {
+    const world = new World();
+    const [theirs, left] = [9, 7].map((byte) => actorFrom(new Uint8Array(8).fill(byte))) as [Actor, Actor];
+    const clockOf = (from: number, to: number): Uint8Array => {
+      const clock = new Clock();
+      clock.add(theirs, from, to);
+      return encodeClock(clock);
+    };
+    const write = (isLate: boolean): unknown => {
+      const leaf = world.node('l', { role: 'leaf', isFleeting: true });
+      const peer = new ScriptedPeer(world, leaf, 'member').ready(clockOf(1, 3));
+      peer.say({ type: 'begin', shard: 0, told: NONE, slow: false, acked: 0, actors: null });
+      if (isLate) peer.say({ type: 'told', shard: 0, told: clockOf(4, 4) });
+      peer.say({ type: 'seat', shard: 0, node: new Uint8Array(16).fill(7), actor: new Uint8Array(8).fill(7) });
+      peer.say({ type: 'complete', shard: 0, floors: NONE });
+      leaf.data.counter('visits').add(1);
+      return actorOf(leaf);
+    };
+    expect(write(false)).toBe(left);
+    expect(write(true)).not.toBe(left);
+  });
+});

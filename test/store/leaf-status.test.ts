@@ -1,0 +1,58 @@
+/** What a leaf says of where its writes are, and since when nobody is there. */
+import { expect, test } from 'vitest';
+import { open } from '../../src/index.ts';
+import type { Config } from '../../src/node/options.ts';
+import type { Node } from '../../src/node/node.ts';
+import { Standing } from '../../src/store/standing.ts';
+import { eventually } from '../support/eventually.ts';
+import { afterEachTidy, later } from '../support/stores.ts';
+
+afterEachTidy();
+
+test('a leaf whose node was replaced is in sync with the new one, and both say so', async () => {
+  const first = await open({ storage: 'memory', alone: true, listen: { port: 0 } });
+  const port = first.port as number;
+  const leaf = await open({ storage: 'memory', role: 'leaf', join: [first.address as string] });
+  later(() => leaf.close());
+  await leaf.counter('n').add(1);
+  await leaf.synced();
+  await first.close();
+
+  const second = await open({ storage: 'memory', alone: true, listen: { port } });
+  await eventually(() => expect(second.counter('n').get()).toBe(1));
+  // The leaf has seen who the first one was, which is not its own to tell.
+  await second.synced({ timeoutMs: 20_000 });
+  await leaf.synced({ timeoutMs: 20_000 });
+  const saved = { onlyHere: 0, savedOn: 1, offlineSinceMs: null };
+  await eventually(() => expect(leaf.status().leaf).toEqual(saved));
+
+  await second.close();
+  await eventually(() => expect(leaf.status().links).toEqual([]));
+  expect(leaf.status().leaf).toEqual({ ...saved, offlineSinceMs: expect.any(Number) });
+  await leaf.counter('n').add(1);
+  expect(leaf.status().leaf).toMatchObject({ onlyHere: 1, savedOn: 0 });
+});
+
+test('is offline since now when a connection is lost and has not ended yet, and not since the run before', () => {
+  const member = { link: 1, role: 'member', state: 'equal', node: 'a' };
+  let links: unknown[] = [];
+  const node = {
+    status: () => ({ links, members: [], sync: 'in sync' }),
+    members: () => [],
+    unsentCount: () => 0,
+    cluster: 'c',
+    partedMs: undefined,
+  } as unknown as Node;
+  const config = { join: ['http://127.0.0.1:1'], discovery: null, swarm: null } as unknown as Config;
+  const metMs = Date.now() - 3 * 86_400_000;
+  const standing = new Standing(config, node, { metMs });
+  expect(standing.leaf().offlineSinceMs).toBe(metMs);
+  links = [member];
+  standing.moved(false);
+  expect(standing.leaf().offlineSinceMs).toBeNull();
+  const lostMs = Date.now();
+  links = [];
+  const since = standing.leaf().offlineSinceMs;
+  expect(since).toBeGreaterThanOrEqual(lostMs);
+  expect(standing.leaf().offlineSinceMs).toBe(since);
+});
