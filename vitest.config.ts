@@ -1,5 +1,5 @@
 /**
- * How the tests run. `--mode` chooses the files, the effort and the seed (docs/TESTING.md). Without it, any file can be run, at
+ * How the tests run. `--mode` chooses the files, the effort and the seed (docs/internals/TESTING.md). Without it, any file can be run, at
  * effort 1. `HEARSAY_TEST_EFFORT` and `HEARSAY_TEST_SEED` override the effort and the seed.
  */
 

@@ -3,7 +3,7 @@
  *
  * Every node runs the `FailureDetector` of production; simulated are time, links, pauses, dialling and faults. Nothing is
  * tuned to the detector: a link knows when a message was sent and says when it arrives. What each generator draws, with its
- * parameters, stands in docs/FAILURE-DETECTION.md; `npm run detector` runs all of `TRACES` and prints the tables there.
+ * parameters, stands in docs/internals/FAILURE-DETECTION.md; `npm run detector` runs all of `TRACES` and prints the tables there.
  *
  * A node handles a timer that fell due during a pause before the messages that lie ready, the less favourable order.
  * All luck comes from the seed.

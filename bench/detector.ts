@@ -1,6 +1,6 @@
 /**
  * `npm run detector`: the failure detector alone against generated traces (detector-traces.ts), as the tables of
- * docs/FAILURE-DETECTION.md.
+ * docs/internals/FAILURE-DETECTION.md.
  *
  *     npm run detector                        100 simulated pair-days of each trace, two minutes or so
  *     npm run detector -- --pair-days 5       less of everything

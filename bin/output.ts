@@ -6,7 +6,7 @@
 import { inspect } from 'node:util';
 import { harmless, isSteering, jsonText } from './controls.ts';
 
-/** JSON as the API speaks it; docs/HTTP.md tells of its tags. */
+/** JSON as the API speaks it; docs/reference/HTTP.md tells of its tags. */
 export type Json = null | boolean | number | string | readonly Json[] | { readonly [key: string]: Json };
 
 export const isTerminal = process.stdout.isTTY === true;

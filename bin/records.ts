@@ -10,7 +10,7 @@ export function placeText({ key, fields = [], element, about }: RecordPlace): st
   return element === undefined ? path : `${path} ∋ ${jsonCell(element)}`;
 }
 
-/** A user's value, as an answer has it: with the tags of docs/HTTP.md. */
+/** A user's value, as an answer has it: with the tags of docs/reference/HTTP.md. */
 export const jsonCell = (value: unknown): string => valueCell(value as Json | undefined);
 
 /** A value may have a mebibyte: on a terminal its beginning will do. */

@@ -1,6 +1,6 @@
 /**
  * What a looking command asks: a running node (`--url`), or a data directory (`--dir`). Both answer the same requests with
- * the same JSON (docs/HTTP.md), so that a command does not know which it is.
+ * the same JSON (docs/reference/HTTP.md), so that a command does not know which it is.
  *
  *     await using source = await sourceOf(options);
  *     const status = await source.client.status();

@@ -5,7 +5,7 @@
 
 export class HearsayError extends Error {
   override readonly name = 'HearsayError';
-  /** Stable, in UpperCamelCase: `InvalidValue`, `StorageFailed`, … The whole list is in docs/ERRORS.md. */
+  /** Stable, in UpperCamelCase: `InvalidValue`, `StorageFailed`, … The whole list is in docs/reference/ERRORS.md. */
   readonly code: string;
   readonly facts: Readonly<Record<string, unknown>>;
 

@@ -14,7 +14,7 @@ x-node: &node
     context: ..
     dockerfile: ops/Dockerfile
   environment:
-    HEARSAY_KEY: ${HEARSAY_KEY:?the cluster key; docs/OPERATIONS.md says how to make one}
+    HEARSAY_KEY: ${HEARSAY_KEY:?the cluster key; docs/guides/OPERATIONS.md says how to make one}
   init: true
   restart: on-failure
   stop_grace_period: 20s

@@ -4,7 +4,7 @@
 #     kubectl apply -f ops/kubernetes.yaml
 #
 # Each pod keeps its volume and its name, hearsay-0.hearsay, and so remains the same member wherever it runs. A claim that is
-# deleted is a lost disk: docs/OPERATIONS.md, "Replace a dead machine".
+# deleted is a lost disk: docs/guides/OPERATIONS.md, "Replace a dead machine".
 
 apiVersion: v1
 kind: Service

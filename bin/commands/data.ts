@@ -1,4 +1,4 @@
-/** The commands that read values of a running node. Each is a request or a few; docs/HTTP.md has their answers. */
+/** The commands that read values of a running node. Each is a request or a few; docs/reference/HTTP.md has their answers. */
 import { ClientError, keySegment, type Query, type StoredDocument } from '../../src/client/index.ts';
 import { parseValue } from '../arguments.ts';
 import { jsonText } from '../controls.ts';

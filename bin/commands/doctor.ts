@@ -227,7 +227,7 @@ function checkKeys(dir: string): Found[] {
 // ---------------------------------------------------------------- the node
 
 const refusalFinding = ({ code, message, hint }: Failure): Found =>
-  bad(`${message} [${code}]`, hint ?? 'docs/ERRORS.md says what the code means.');
+  bad(`${message} [${code}]`, hint ?? 'docs/reference/ERRORS.md says what the code means.');
 
 async function checkNode(status: Status | null, url: string): Promise<Found[]> {
   if (status === null) return [await checkPort(url)];

@@ -37,7 +37,7 @@ export async function watch(
   }
 }
 
-/** As the event stream has it (docs/HTTP.md). */
+/** As the event stream has it (docs/reference/HTTP.md). */
 function jsonOf(item: WatchItem): string {
   if (item.event !== 'change') return jsonText(item);
   const { event, key, fields, type, element, isPresent, value, isDamaged, clock } = item;

@@ -35,7 +35,7 @@ export function nodeCommand(parent: Command, name: string, description: string):
     .description(description)
     .addOption(new Option('-u, --url <url>', 'the node to ask').env('HEARSAY_URL').default(URL_DEFAULT))
     .option('--token-file <file>', 'the token to ask with, from elsewhere; also HEARSAY_TOKEN')
-    .option('--json', 'print JSON, as the HTTP API gives it (docs/HTTP.md)');
+    .option('--json', 'print JSON, as the HTTP API gives it (docs/reference/HTTP.md)');
 }
 
 /** One that only looks: at a running node, or into a data directory, whether or not a node has it open (source.ts). */

@@ -18,7 +18,7 @@
  *
  * A mark may be dropped only by a rule of its own (src/sync/reset-tombstones.ts): not before every actor it names was heard.
  *
- * Sources: Shapiro et al. (2011), §3.1 (PN-counter); the marks are ours, checked by the counter model (docs/decisions/0004).
+ * Sources: Shapiro et al. (2011), §3.1 (PN-counter); the marks are ours, checked by the counter model (docs/internals/decisions/0004).
  */
 import { Reader, refuseUnless, Writer } from '../bytes.ts';
 import type { Actor } from '../dot.ts';

@@ -1,5 +1,5 @@
-# What is worth waking somebody (page), or a look on a working day (ticket). docs/ALERTS.md has a section for each, by its
-# name: what it means, and what to do. Made of the metrics in docs/METRICS.md.
+# What is worth waking somebody (page), or a look on a working day (ticket). docs/reference/ALERTS.md has a section for each, by its
+# name: what it means, and what to do. Made of the metrics in docs/reference/METRICS.md.
 
 groups:
   - name: hearsay

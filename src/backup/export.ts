@@ -1,5 +1,5 @@
 /**
- * Values out and in, as lines of JSON that people and other programs understand (docs/BACKUP.md): for moving data between
+ * Values out and in, as lines of JSON that people and other programs understand (docs/guides/BACKUP.md): for moving data between
  * clusters, and to and from other stores. What a backup keeps and this does not: deletes, concurrent values that lost, clocks.
  *
  *     {"key":"user:1","fields":["name"],"type":"register","value":"Ann"}

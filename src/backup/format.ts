@@ -1,5 +1,5 @@
 /**
- * The backup file: what a store held at one instant, in pieces that can be written and read one by one. docs/BACKUP.md is
+ * The backup file: what a store held at one instant, in pieces that can be written and read one by one. docs/guides/BACKUP.md is
  * its description for others.
  *
  *     "hearsay backup 1\n"

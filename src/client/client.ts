@@ -6,7 +6,7 @@
  *     for await (const item of client.watch('user:')) …
  *
  * It keeps no connection and no state: making one costs nothing, and there is nothing to close. Values are those of the
- * library, exactly (bigints, dates, bytes). Errors are `ClientError`, with the codes of docs/ERRORS.md; aborted calls throw
+ * library, exactly (bigints, dates, bytes). Errors are `ClientError`, with the codes of docs/reference/ERRORS.md; aborted calls throw
  * the reason of their signal.
  */
 import { fromAnswer, type Json, toJson } from '../http/json.ts';
@@ -327,7 +327,7 @@ export class Client extends Keys {
     }
   }
 
-  /** A backup of everything, or of what has changed `since` an earlier one: the bytes of the file, docs/BACKUP.md. */
+  /** A backup of everything, or of what has changed `since` an earlier one: the bytes of the file, docs/guides/BACKUP.md. */
   backup({
     since,
     signal,

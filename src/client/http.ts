@@ -32,7 +32,7 @@ export interface FetchResponse {
 export type Chunks = ReadableStream<Uint8Array> | AsyncIterable<Uint8Array>;
 
 /**
- * What the client throws: the node's own errors, with their code and facts (docs/ERRORS.md), and its own, `Unreachable`,
+ * What the client throws: the node's own errors, with their code and facts (docs/reference/ERRORS.md), and its own, `Unreachable`,
  * `AnswerInvalid` and `AnswerTooLarge`. `status` and `headers`: of the HTTP answer; null where none came.
  */
 export class ClientError extends HearsayError {

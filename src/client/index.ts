@@ -1,5 +1,5 @@
 /**
- * `hearsay/client`: a typed client of the HTTP API (docs/HTTP.md) that runs wherever there is `fetch`. Start with `Client`.
+ * `hearsay/client`: a typed client of the HTTP API (docs/reference/HTTP.md) that runs wherever there is `fetch`. Start with `Client`.
  */
 export type {
   ActorReport,

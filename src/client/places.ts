@@ -36,7 +36,7 @@ export interface BiasOption {
   readonly wins?: 'on' | 'off' | undefined;
 }
 
-/** A key as a part of a URL's path. A leading `~` makes room for `.`, `..` and the empty key (docs/HTTP.md). */
+/** A key as a part of a URL's path. A leading `~` makes room for `.`, `..` and the empty key (docs/reference/HTTP.md). */
 export function keySegment(key: string): string {
   const needsMark = key === '' || key === '.' || key === '..' || key.startsWith('~');
   return encoded(needsMark ? `~${key}` : key);

@@ -1,5 +1,5 @@
 /**
- * What the node answers, as types: the shapes that docs/HTTP.md promises. Written down here and not taken from the store,
+ * What the node answers, as types: the shapes that docs/reference/HTTP.md promises. Written down here and not taken from the store,
  * whose declarations need Node's; a test holds the two together.
  */
 import type { Value } from '../../crdts/value.ts';
@@ -127,7 +127,7 @@ export interface Target {
   readonly nextAttemptMs: number | null;
 }
 
-/** `GET /v1/status`. The node tells more than is named here; docs/HTTP.md has it. */
+/** `GET /v1/status`. The node tells more than is named here; docs/reference/HTTP.md has it. */
 export interface Status {
   readonly cluster: string | null;
   readonly node: string;

@@ -6,7 +6,7 @@
  *        └──▶ refused: thrown
  *
  * The position moves as items are handed out, so that nothing is skipped which the reader has not got; a few may come
- * twice, as in docs/HTTP.md. An event stream is read no faster than its reader reads. A browser's WebSocket cannot be held
+ * twice, as in docs/reference/HTTP.md. An event stream is read no faster than its reader reads. A browser's WebSocket cannot be held
  * back: what is received and not read has a limit, and behind it the connection is given up and resumed.
  */
 import { fromAnswer, type Json } from '../http/json.ts';

@@ -24,7 +24,7 @@
  * Sources: Hayashibara, Défago, Yared, Katayama, *The φ accrual failure detector* (2004), §4; the acceptable pause and the
  * first guess are Akka's. The tail of the normal distribution: Marsaglia, *Evaluating the normal distribution* (2004) near
  * the middle, Laplace's continued fraction beyond. Known weakness: intervals are not normally distributed, so φ orders
- * silences rightly and is no probability. What errs in practice was measured: docs/FAILURE-DETECTION.md.
+ * silences rightly and is no probability. What errs in practice was measured: docs/internals/FAILURE-DETECTION.md.
  */
 
 /**

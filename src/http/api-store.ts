@@ -76,7 +76,7 @@ interface Slow {
   readonly signal?: AbortSignal | undefined;
 }
 
-/** Answers are plain values, as the library's `Inspector` has them; docs/HTTP.md tells their fields. */
+/** Answers are plain values, as the library's `Inspector` has them; docs/reference/HTTP.md tells their fields. */
 export interface ApiInspector {
   explain(
     key: string,

@@ -1,5 +1,5 @@
 /**
- * The HTTP API `/v1`: three ways in, and one pipeline behind them. docs/HTTP.md is its contract, routes.ts has the routes.
+ * The HTTP API `/v1`: three ways in, and one pipeline behind them. docs/reference/HTTP.md is its contract, routes.ts has the routes.
  *
  * At all other paths `handle` answers with the files of a web app, if the node serves one (files.ts).
  *

@@ -45,7 +45,7 @@ const PROBLEM = object(
   {
     title: TEXT,
     status: { type: 'integer' },
-    code: { ...TEXT, description: 'Stable; docs/ERRORS.md explains each.' },
+    code: { ...TEXT, description: 'Stable; docs/reference/ERRORS.md explains each.' },
     detail: { ...TEXT, description: 'For people.' },
     'facts?': table({}),
   },
@@ -79,7 +79,7 @@ export function documentOf(routes: readonly Route[]): object {
     info: {
       title: 'hearsay',
       version: VERSION,
-      description: 'A replicated key-value store, as one of its nodes serves it. docs/HTTP.md explains more.',
+      description: 'A replicated key-value store, as one of its nodes serves it. docs/reference/HTTP.md explains more.',
       license: { name: 'MIT', identifier: 'MIT' },
     },
     servers: [{ url: '/' }],

@@ -10,7 +10,7 @@
 import { STATUS_CODES } from 'node:http';
 import { HearsayError } from '../../crdts/error.ts';
 
-/** Codes that a request can end in. One that is not here is our own fault, hence 500. All are explained in docs/ERRORS.md. */
+/** Codes that a request can end in. One that is not here is our own fault, hence 500. All are explained in docs/reference/ERRORS.md. */
 const STATUS_OF_CODE: Readonly<Record<string, number>> = {
   InvalidAmount: 400,
   InvalidClock: 400,

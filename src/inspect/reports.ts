@@ -1,5 +1,5 @@
 /**
- * What the questions of this folder are answered with: plain values, as docs/HTTP.md has them in JSON. They stand apart from
+ * What the questions of this folder are answered with: plain values, as docs/reference/HTTP.md has them in JSON. They stand apart from
  * the code that makes them, since programs that never load it use them too (`hearsay/client`).
  */
 import type { ParsedPath, TypeName } from '../../crdts/path.ts';
@@ -325,7 +325,7 @@ export interface VerifyProgress {
 
 /** What is wrong at one place of a store. */
 export interface VerifyFinding extends Partial<RecordPlace> {
-  /** One of the names in docs/CLI.md. */
+  /** One of the names in docs/reference/CLI.md. */
   readonly what: string;
   /** A sentence. */
   readonly means: string;

@@ -74,7 +74,7 @@ export interface MeshOptions {
 export interface Refusal {
   readonly node: string | null;
   readonly addresses: readonly string[];
-  /** Of docs/PROTOCOL.md. */
+  /** Of docs/internals/PROTOCOL.md. */
   readonly code: string;
   readonly reason: string;
 }

@@ -84,7 +84,7 @@ export interface OpenOptions {
    */
   readonly journal?: JournalOptions | undefined;
   /**
-   * When a member is suspected and when it is down, and how often heartbeats are sent (docs/FAILURE-DETECTION.md): `lan`,
+   * When a member is suspected and when it is down, and how often heartbeats are sent (docs/internals/FAILURE-DETECTION.md): `lan`,
    * `fast`, `wan`, or single values over those of `lan`. One choice for the whole cluster. Default: as `pace` is named.
    */
   readonly detector?: PaceName | Partial<DetectorOptions> | undefined;
@@ -116,7 +116,7 @@ export interface ListenOptions {
   readonly cors?: readonly string[] | undefined;
   /**
    * The directory of a web app: its files are there for everybody who reaches the port, at every path that is not the API's
-   * (docs/HTTP.md, "A web app"). Default: none.
+   * (docs/reference/HTTP.md, "A web app"). Default: none.
    */
   readonly serve?: string | undefined;
   /** Files with a certificate and its key, PEM: speaks https and wss, and nothing else. */

@@ -1,6 +1,6 @@
 import type { PresenceWord, Role } from './terms.ts';
 /**
- * Everything two replicas say to each other: one closed union. docs/PROTOCOL.md tells the same story in order of time.
+ * Everything two replicas say to each other: one closed union. docs/internals/PROTOCOL.md tells the same story in order of time.
  *
  * Bytes inside messages (clocks, records) are encoded by crdts/, so that they mean the same on the wire, in the change
  * sets of `hearsay/crdts`, and in tests.
@@ -292,7 +292,7 @@ export interface PartAck {
   readonly byteCount: number;
 }
 
-/** The sender closes the link, and why: a code of docs/PROTOCOL.md. */
+/** The sender closes the link, and why: a code of docs/internals/PROTOCOL.md. */
 export interface Bye {
   readonly type: 'bye';
   readonly code: string;

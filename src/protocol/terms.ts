@@ -98,7 +98,7 @@ export type Effect =
   | { readonly type: 'traced'; readonly node: string; readonly context: Uint8Array }
   /** Somebody says something of himself beside a key that is held here. */
   | { readonly type: 'presence'; readonly word: PresenceWord }
-  /** Close the connection; `code` says why (docs/PROTOCOL.md). Messages before it in the list are still to be sent. */
+  /** Close the connection; `code` says why (docs/internals/PROTOCOL.md). Messages before it in the list are still to be sent. */
   | { readonly type: 'close'; readonly link: LinkId; readonly code: string; readonly reason: string }
   /** Something worth a line in the log. */
   | {

@@ -107,7 +107,7 @@ export interface ReplicaStatus {
   readonly blockedBy: readonly string[];
   readonly sync: SyncState;
   readonly links: readonly LinkStatus[];
-  /** What happened how often since the start: frames refused, guard alarms, timestamps too far ahead, … (names in docs/PROTOCOL.md). */
+  /** What happened how often since the start: frames refused, guard alarms, timestamps too far ahead, … (names in docs/internals/PROTOCOL.md). */
   readonly counts: Readonly<Record<string, number>>;
 }
 

@@ -1,5 +1,5 @@
 /**
- * How often something happened in this run, by name. What the names mean is in docs/PROTOCOL.md. Nothing here is ever
+ * How often something happened in this run, by name. What the names mean is in docs/internals/PROTOCOL.md. Nothing here is ever
  * stored: a new run counts from zero.
  */
 

@@ -12,7 +12,7 @@ import type { Roster } from './roster.ts';
 
 /**
  * ⚑ in-vain: of the residue, what some member has, or may have: a round will bring it. Of what a leaf alone had, or a member that was
- * removed, nobody may ever hear; who waits for that waits in vain (docs/decisions/0015).
+ * removed, nobody may ever hear; who waits for that waits in vain (docs/internals/decisions/0015).
  */
 export function residueToCome({ engine }: Core, ghosts: Ghosts): Clock {
   const toCome = new Clock();

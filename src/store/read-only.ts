@@ -135,7 +135,7 @@ export class ReadOnlyStore extends Handles<never> {
     yield* exportedItems(this.#snapshot, prefix, signal);
   }
 
-  /** As the HTTP API answers (docs/HTTP.md), in this process: for `hearsay/client`, whose option `fetch` it is. */
+  /** As the HTTP API answers (docs/reference/HTTP.md), in this process: for `hearsay/client`, whose option `fetch` it is. */
   readonly fetch: Fetch = async (url, { method, headers, body, signal }) => {
     const { pathname, search } = new URL(url);
     const json: unknown = body === undefined ? undefined : JSON.parse(body);

@@ -608,7 +608,7 @@ export class Store extends Handles<Write> {
   }
 
   /**
-   * The metrics of docs/METRICS.md as Prometheus reads them (text format 0.0.4). Throws `DependencyMissing` without the
+   * The metrics of docs/reference/METRICS.md as Prometheus reads them (text format 0.0.4). Throws `DependencyMissing` without the
    * package prom-client.
    */
   metrics(): Promise<string> {

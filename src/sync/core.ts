@@ -34,7 +34,7 @@ export interface Core {
   inPathOrder(prefixes: readonly Path[]): PathOrder | null;
   /** What of the first clock is not in the second, in few bits (gone.ts); null: too much for one message, or this is a leaf. */
   packGone(seen: Clock, held: Clock): Uint8Array | null;
-  /** Something happened once more; the names are listed in docs/PROTOCOL.md. */
+  /** Something happened once more; the names are listed in docs/internals/PROTOCOL.md. */
   count(name: string): void;
   log(level: (Effect & { type: 'log' })['level'], message: string, fields?: Readonly<Record<string, unknown>>): void;
 }

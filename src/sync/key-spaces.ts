@@ -3,7 +3,7 @@
  * crdts/engine.ts, and where the others are written.)
  *
  * One list, so that nothing is added unseen: `verify` finds keys of no known kind, the simulator's disks refuse them, and of
- * each kind a release keeps an example that is read for ever (docs/UPGRADING.md). A letter is never used again for something
+ * each kind a release keeps an example that is read for ever (docs/guides/UPGRADING.md). A letter is never used again for something
  * else: an older build would take the one for the other.
  */
 export const KEY_SPACES: Readonly<Record<string, string>> = {

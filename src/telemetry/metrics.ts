@@ -1,5 +1,5 @@
 /**
- * Every metric of a node: its name, unit, type, labels and meaning, in one list. What is told, what docs/METRICS.md says, and
+ * Every metric of a node: its name, unit, type, labels and meaning, in one list. What is told, what docs/reference/METRICS.md says, and
  * what the dashboard and the alert rules in ops/ may ask for, all come from here.
  *
  * Names follow Prometheus' conventions: `hearsay_`, what is measured, the base unit (seconds, bytes), `_total` for what only
@@ -137,7 +137,7 @@ const oneOf = (label: string, values: readonly string[], value: string): Sample[
 const countBy = (label: string, values: readonly string[], items: readonly (string | null)[]): Sample[] =>
   values.map((each) => ({ labels: { [label]: each }, value: items.filter((item) => item === each).length }));
 
-/** What the replica counted under each of these names; see docs/PROTOCOL.md. */
+/** What the replica counted under each of these names; see docs/internals/PROTOCOL.md. */
 const counted =
   (label: string, names: Readonly<Record<string, string>>): Read =>
   ({ status: { counts } }) =>
@@ -217,7 +217,7 @@ const WRITES: readonly Metric[] = [
   counter('writes', 'Writes taken by this node, a batch counting once.', ({ meter }) => meter.writes),
   counter(
     'writes_refused',
-    'Writes refused, by error code (docs/ERRORS.md).',
+    'Writes refused, by error code (docs/reference/ERRORS.md).',
     ({ meter }) => countsAs(['code'], meter.refusedWrites),
     { labels: ['code'] },
   ),
@@ -397,7 +397,7 @@ const PEERS: readonly Metric[] = [
   counter('connections', 'Connections with peers since the start.', ({ meter }) => meter.connections),
   counter(
     'links_closed',
-    'Links that ended with a reason, by who ended them and the code (docs/PROTOCOL.md).',
+    'Links that ended with a reason, by who ended them and the code (docs/internals/PROTOCOL.md).',
     ({ status: { counts } }) => [
       ...countedWith(counts, 'link: closed, ', { by: 'node' }),
       ...countedWith(counts, 'link: closed by the peer, ', { by: 'peer' }),
@@ -589,7 +589,7 @@ const STORAGE: readonly Metric[] = [
   }),
 ];
 
-/** In the order in which docs/METRICS.md tells them. */
+/** In the order in which docs/reference/METRICS.md tells them. */
 export const METRICS_BY_PART: ReadonlyMap<string, readonly Metric[]> = new Map([
   ['The node', IDENTITY],
   ['Writes and reads', WRITES],

@@ -1,5 +1,5 @@
 /**
- * What must always hold (docs/TESTING.md), checked on a simulated cluster: midway, and after all faults have ended.
+ * What must always hold (docs/internals/TESTING.md), checked on a simulated cluster: midway, and after all faults have ended.
  *
  * Everything is read from the disks, not asked of the replicas; where a replica has a word to say as well (its clock, its
  * fingerprint), the two must agree.

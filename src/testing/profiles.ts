@@ -1,6 +1,6 @@
 /**
  * Kinds of random clusters: each profile makes some rare interleaving likely. Uniform chance needs up to a million tries for
- * some rules of docs/RULES.md; a tiny key space, slow links and few kinds of steps need thousands.
+ * some rules of docs/internals/RULES.md; a tiny key space, slow links and few kinds of steps need thousands.
  *
  * How a schedule is drawn from one: random-schedule.ts.
  */

@@ -1,5 +1,5 @@
 /**
- * What quorums promise (docs/CONSISTENCY.md), checked from outside: a write that was reported as acknowledged is durable at every
+ * What quorums promise (docs/reference/CONSISTENCY.md), checked from outside: a write that was reported as acknowledged is durable at every
  * node that is named, and a read that begins afterwards sees it, if R + W > N and no membership changed in between.
  *
  * "Sees" is meant of every event: nothing that it replaced is live at the reader; and, of what is no delete, the reader's

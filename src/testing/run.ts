@@ -1,5 +1,5 @@
 /**
- * Runs one schedule: builds the cluster, takes the steps, ends all faults, and checks what must hold (docs/TESTING.md).
+ * Runs one schedule: builds the cluster, takes the steps, ends all faults, and checks what must hold (docs/internals/TESTING.md).
  *
  * Every step is interpreted robustly, whatever is left of the schedule around it: numbers of nodes are taken modulo how
  * many there are, and a step that cannot be done does nothing.

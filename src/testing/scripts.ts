@@ -1,6 +1,6 @@
 /**
  * Scripted schedules: each brings about, on purpose, an interleaving that chance seldom finds and that a rule of
- * docs/RULES.md is there for. Without the rule it fails; test/testing/mutants.test.ts sees to that.
+ * docs/internals/RULES.md is there for. Without the rule it fails; test/testing/mutants.test.ts sees to that.
  *
  * The recurring trick: a direction is held, and `deliver … until` lets a peer's clock through but not its records, so that
  * somebody knows of events that it has not got.

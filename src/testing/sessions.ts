@@ -1,5 +1,5 @@
 /**
- * What sessions promise (docs/CONSISTENCY.md), checked from outside: once another replica takes the token of a session, nothing that can
+ * What sessions promise (docs/reference/CONSISTENCY.md), checked from outside: once another replica takes the token of a session, nothing that can
  * be read there is older than what the session could read where it was.
  *
  * Older is a value that had been replaced there, and a value that is missing without anything having replaced it.

@@ -1,7 +1,7 @@
 /**
  * Many schedules: random ones from consecutive seeds, and the kept ones; what failed, shrunk, and what was reached.
  *
- * The histogram is there to distrust ourselves: a rule of docs/RULES.md whose branch no schedule reaches is a rule that is not
+ * The histogram is there to distrust ourselves: a rule of docs/internals/RULES.md whose branch no schedule reaches is a rule that is not
  * tested. A full run (`isComplete`) fails when any row of it is at zero.
  */
 import type { SimulationFailure } from './failure.ts';

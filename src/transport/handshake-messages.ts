@@ -1,5 +1,5 @@
 /**
- * How the messages of the handshake (seal.ts) are laid out; docs/PROTOCOL.md has them as a table. Nothing of a message is read but
+ * How the messages of the handshake (seal.ts) are laid out; docs/internals/PROTOCOL.md has them as a table. Nothing of a message is read but
  * lengths and numbers in fixed places, until its seal has opened.
  */
 import { type Primitives, TAG_BYTES } from '../auth/primitives.ts';

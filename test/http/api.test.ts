@@ -1,4 +1,4 @@
-/** The HTTP API, over a store in memory and a real socket: what docs/HTTP.md promises, and what hostile clients cannot do. */
+/** The HTTP API, over a store in memory and a real socket: what docs/reference/HTTP.md promises, and what hostile clients cannot do. */
 import { once } from 'node:events';
 import { IncomingMessage, ServerResponse } from 'node:http';
 import { connect, type Socket } from 'node:net';

@@ -62,7 +62,7 @@ interface Named {
 const byRoute = (a: Named, b: Named): number => (`${a.path} ${a.method}` < `${b.path} ${b.method}` ? -1 : 1);
 
 test('each code that a route can end in has a status, and an explanation', () => {
-  const explained = readFileSync(new URL('../../docs/ERRORS.md', import.meta.url), 'utf8');
+  const explained = readFileSync(new URL('../../docs/reference/ERRORS.md', import.meta.url), 'utf8');
   for (const route of ROUTES) {
     for (const code of codesOf(route)) {
       expect(explained, `${route.method} ${route.path}`).toContain(`\`${code}\``);

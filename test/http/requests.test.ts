@@ -1,6 +1,6 @@
 /**
  * Whatever one asks, as the OpenAPI document allows it or as it does not: each answer is one that the document has, each
- * refusal has a code of docs/ERRORS.md, nothing is a failure of the node, and the node is well afterwards.
+ * refusal has a code of docs/reference/ERRORS.md, nothing is a failure of the node, and the node is well afterwards.
  */
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { Agent, type IncomingMessage, request as httpRequest } from 'node:http';
@@ -116,7 +116,7 @@ const parameterValues = (
     ? namedValues(name, schema ?? {}, known)
     : fc.oneof(fc.constant('"milk"'), fc.json({ maxDepth: 2 }));
 
-/** As docs/HTTP.md says: no segment of a URL is empty, `.` or `..`. */
+/** As docs/reference/HTTP.md says: no segment of a URL is empty, `.` or `..`. */
 const encodePart = (text: string): string => encodeURIComponent(/^(\.{0,2}|~.*)$/s.test(text) ? `~${text}` : text);
 
 /** What HTTP lets a header have. */
@@ -261,7 +261,7 @@ async function assertUntil<Tried>(isEnough: () => boolean, property: fc.IAsyncPr
 const PERMITTED = ['GET /v1/keys', 'GET /v1/keys/{key}', 'PUT /v1/keys/{key}', 'GET /v1/watch'];
 
 test('every answer is one that the document has, and no request harms the node', async () => {
-  const explained = readFileSync(new URL('../../docs/ERRORS.md', import.meta.url), 'utf8');
+  const explained = readFileSync(new URL('../../docs/reference/ERRORS.md', import.meta.url), 'utf8');
   const answered = new Map<string, number>();
   for (const each of contract.operations) {
     const fine = requestsOf(each);

@@ -1,5 +1,5 @@
 /**
- * docs/CLI.md has every command of the tree, and no other; its examples run, in the order in which they stand, and what it
+ * docs/reference/CLI.md has every command of the tree, and no other; its examples run, in the order in which they stand, and what it
  * says of `--json` is so, field by field.
  *
  * The examples run where a cluster stands: ann (the node that is asked, port 7717), bob (whose URL they write as port 7718) and cem, who
@@ -14,7 +14,7 @@ import { generateKey } from '../../src/index.ts';
 import { type Outcome, run, type StartedNode, startNode } from '../support/cli-process.ts';
 import { commandsOf } from '../support/command-tree.ts';
 
-const document = readFileSync(new URL('../../docs/CLI.md', import.meta.url), 'utf8');
+const document = readFileSync(new URL('../../docs/reference/CLI.md', import.meta.url), 'utf8');
 
 interface Example {
   /** What is typed behind `$ `. */
@@ -39,7 +39,7 @@ function examplesIn(text: string): Example[] {
   ).flat();
 }
 
-describe('docs/CLI.md', () => {
+describe('docs/reference/CLI.md', () => {
   test('has every command, and none that is not there', () => {
     const there = [...commandsOf(createProgram('1.2.3'))]
       // What only holds others is described by them; `members` does something by itself.

@@ -14,9 +14,12 @@ import { LAN_ADDRESS, run, type StartedNode, startNode } from '../support/cli-pr
 import { freeUdpPort, multicastProblem } from '../support/multicast.ts';
 
 const repository = fileURLToPath(new URL('../..', import.meta.url));
-const documents = ['README.md', ...readdirSync(join(repository, 'docs')).map((name) => `docs/${name}`)].filter((name) =>
-  name.endsWith('.md'),
-);
+const documents = [
+  'README.md',
+  ...readdirSync(join(repository, 'docs'), { recursive: true, encoding: 'utf8' })
+    .map((name) => `docs/${name}`)
+    .sort(),
+].filter((name) => name.endsWith('.md'));
 
 const lanProblem = await multicastProblem(LAN_ADDRESS);
 
@@ -52,17 +55,17 @@ describe('TypeScript in the documents', () => {
   /** The line that a snippet prints; null for one that prints nothing. The first goes on watching for ever after it. */
   const expected: readonly (readonly [document: string, line: string | null])[] = [
     ['README.md', "hello [ 'milk' ]"],
-    ['docs/CLIENT.md', "greeting register { at: 1970-01-01T00:00:00.000Z, text: 'hello' }"],
-    ['docs/DOCUMENTS.md', null],
-    ['docs/DOCUMENTS.md', 'Tea'],
-    ['docs/DOCUMENTS.md', null],
-    ['docs/LIBRARY.md', 'hello'],
-    ['docs/LIBRARY.md', "Groceries 2 { logins: 1, name: 'Ann' }"],
-    ['docs/LIBRARY.md', "[ { title: 'Tea' }, 'rice', 'milk' ]"],
-    ['docs/LIBRARY.md', '-1 1'],
-    ['docs/LIBRARY.md', 'user:1'],
-    ['docs/LIBRARY.md', 'true'],
-    ['docs/TESTING.md', null],
+    ['docs/guides/CLIENT.md', "greeting register { at: 1970-01-01T00:00:00.000Z, text: 'hello' }"],
+    ['docs/guides/DOCUMENTS.md', null],
+    ['docs/guides/DOCUMENTS.md', 'Tea'],
+    ['docs/guides/DOCUMENTS.md', null],
+    ['docs/guides/LIBRARY.md', 'hello'],
+    ['docs/guides/LIBRARY.md', "Groceries 2 { logins: 1, name: 'Ann' }"],
+    ['docs/guides/LIBRARY.md', "[ { title: 'Tea' }, 'rice', 'milk' ]"],
+    ['docs/guides/LIBRARY.md', '-1 1'],
+    ['docs/guides/LIBRARY.md', 'user:1'],
+    ['docs/guides/LIBRARY.md', 'true'],
+    ['docs/internals/TESTING.md', null],
   ];
 
   test('is all run here', () => {
@@ -120,14 +123,14 @@ describe('commands in the documents', () => {
 
   test.skipIf(lanProblem !== undefined).each([
     ['README.md', '## Three machines'],
-    ['docs/CLUSTER.md', '## Start one'],
+    ['docs/guides/CLUSTER.md', '## Start one'],
   ])(
     '%s: %s, also where a node was tried before',
     async (document, heading) => {
       const text = readFileSync(join(repository, document), 'utf8');
       const [, options = ''] = /```sh\nnpm start -- (.*)\n/.exec(text.slice(text.indexOf(heading))) ?? [];
       const lan = ['--lan-port', String(await freeUdpPort())];
-      const dirs = ['ann', 'bob'].map((name) => join(app, `${document.replace('/', '-')}-${name}`));
+      const dirs = ['ann', 'bob'].map((name) => join(app, `${document.replaceAll('/', '-')}-${name}`));
       for (const dir of dirs) {
         const tried = await startNode(['--dir', dir]);
         await run(['set', dir, 'kept', '--url', tried.url]);

@@ -1,4 +1,4 @@
-/** docs/ERRORS.md lists every code that the sources can throw, and none that they cannot. */
+/** docs/reference/ERRORS.md lists every code that the sources can throw, and none that they cannot. */
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -6,7 +6,7 @@ import { parseSync } from 'vite';
 import { expect, test } from 'vitest';
 
 const repository = fileURLToPath(new URL('../..', import.meta.url));
-const document = readFileSync(join(repository, 'docs/ERRORS.md'), 'utf8');
+const document = readFileSync(join(repository, 'docs/reference/ERRORS.md'), 'utf8');
 const listed = new Set(Array.from(document.matchAll(/`([A-Z][A-Za-z]+)`/g), ([, code]) => code as string));
 /** Words in the document that are types, not codes. */
 listed.delete('HearsayError');

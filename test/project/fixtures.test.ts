@@ -1,5 +1,5 @@
 /**
- * What released versions have written is read for ever (docs/UPGRADING.md): messages, conversations, stores, and what users
+ * What released versions have written is read for ever (docs/guides/UPGRADING.md): messages, conversations, stores, and what users
  * keep. Each release has a folder of bytes in test/fixtures, and all of them are read here by the code of now.
  */
 import { hex, unhex } from '../../src/protocol/terms.ts';

@@ -1,5 +1,5 @@
 /**
- * docs/OPERATIONS.md, followed: its commands exist, and what it tells to do about dead machines and lost clusters comes out as
+ * docs/guides/OPERATIONS.md, followed: its commands exist, and what it tells to do about dead machines and lost clusters comes out as
  * it says, with processes that are killed and directories that are gone.
  */
 import { copyFileSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
@@ -44,7 +44,7 @@ async function until(
 const inSync = ({ out }: Outcome): boolean => (JSON.parse(out) as { sync: string }).sync === 'in sync';
 
 describe('the commands that it names', () => {
-  const text = readFileSync(new URL('../../docs/OPERATIONS.md', import.meta.url), 'utf8');
+  const text = readFileSync(new URL('../../docs/guides/OPERATIONS.md', import.meta.url), 'utf8');
   const inline = Array.from(text.matchAll(/`(hearsay [^`]+)`/g), ([, command]) => command as string);
   const blocks = Array.from(text.matchAll(/^```\w+\n(.*?)^```/gms), ([, block]) => block as string);
   const lines = blocks.flatMap((block) =>

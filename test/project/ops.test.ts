@@ -277,7 +277,10 @@ describe('the alerts', () => {
   });
 
   test('are explained, each under its name, and nothing else is', () => {
-    const headings = Array.from(read('docs/ALERTS.md').matchAll(/^## (Hearsay\w+)$/gm), ([, name]) => name as string);
+    const headings = Array.from(
+      read('docs/reference/ALERTS.md').matchAll(/^## (Hearsay\w+)$/gm),
+      ([, name]) => name as string,
+    );
     expect(headings.toSorted()).toEqual(rules.map(({ alert }) => alert).toSorted());
     for (const { labels, annotations } of rules) {
       expect(['page', 'ticket']).toContain(labels.severity);

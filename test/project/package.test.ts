@@ -87,7 +87,7 @@ describe('the package', () => {
   test('has the files that its documents, messages and comments name, or they are there for who works on it', () => {
     const texts = packed.paths.filter((path) => /\.(md|ts)$/.test(path) && !path.startsWith('dist/'));
     const names = texts.flatMap((path) => namedIn(textOf(path)).map((name) => ({ path, name })));
-    expect(names.map(({ name }) => name)).toContain('docs/HTTP.md');
+    expect(names.map(({ name }) => name)).toContain('docs/reference/HTTP.md');
     const lost = names.filter(({ name }) => !isNameIn([...packed.paths, ...inRepository], name));
     expect(lost.map(({ path, name }) => `${path}: ${name}`)).toEqual([]);
   });
@@ -204,7 +204,7 @@ const inRepository = ['bench', 'test'].flatMap((folder) =>
 /** True for a file of the package, and for a folder. */
 const isPacked = (path: string): boolean => packed.paths.some((each) => each === path || each.startsWith(`${path}/`));
 
-/** Names may be cut short: `docs/decisions/0004`. */
+/** Names may be cut short: `docs/internals/decisions/0004`. */
 const isNameIn = (paths: readonly string[], name: string): boolean => paths.some((path) => path.startsWith(name));
 
 const textOf = (path: string): string => readFileSync(join(repository, path), 'utf8');

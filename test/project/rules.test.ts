@@ -1,5 +1,5 @@
 /**
- * What comments in the source refer to is there: docs/RULES.md has each rule that they name, and the source, or a mutant, each rule that it has; and
+ * What comments in the source refer to is there: docs/internals/RULES.md has each rule that they name, and the source, or a mutant, each rule that it has; and
  * each file that they name is where they say.
  */
 import { readdirSync, readFileSync } from 'node:fs';
@@ -11,7 +11,7 @@ import { MUTANTS } from '../support/mutants.ts';
 const repository = fileURLToPath(new URL('../..', import.meta.url));
 const read = (path: string): string => readFileSync(join(repository, path), 'utf8');
 
-const rules = Array.from(read('docs/RULES.md').matchAll(/^\| `([a-z-]+)` /gm), ([, rule]) => rule as string);
+const rules = Array.from(read('docs/internals/RULES.md').matchAll(/^\| `([a-z-]+)` /gm), ([, rule]) => rule as string);
 
 const filesIn = (...folders: readonly string[]): string[] =>
   folders.flatMap((folder) =>

@@ -1,5 +1,5 @@
 /**
- * How much the randomized tests try, and from which seed. vitest.config.ts sets both for each command (docs/TESTING.md).
+ * How much the randomized tests try, and from which seed. vitest.config.ts sets both for each command (docs/internals/TESTING.md).
  * The same effort and seed give the same cases on every machine.
  */
 const FULL_EFFORT = 10;

@@ -3,7 +3,7 @@
  *
  *     npx tsx test/support/make-fixtures.ts
  *
- * To be run once for each release (docs/RELEASING.md), by the code of that release. A folder that is there is never written
+ * To be run once for each release (docs/internals/RELEASING.md), by the code of that release. A folder that is there is never written
  * again: it says what was, whatever the code does now. Actors, times and luck are fixed, so that running it twice gives
  * the same bytes, but for the nonce of the challenge, the heads of backups and the file of LMDB.
  */

@@ -30,7 +30,7 @@ export function headingsOf(markdown: string): string[] {
   );
 }
 
-/** Files and folders of this repository that a text names, such as `docs/HTTP.md` or `src/testing`. */
+/** Files and folders of this repository that a text names, such as `docs/reference/HTTP.md` or `src/testing`. */
 export function namedIn(text: string): string[] {
   const folders = 'docs|examples|ops|crdts|src|bin|bench|test';
   const names = text.matchAll(new RegExp(`(?<![\\w./-])(?:${folders})/[\\w-]+(?:[./][\\w-]+)*`, 'g'));

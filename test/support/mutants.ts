@@ -1,5 +1,5 @@
 /**
- * Rules of docs/RULES.md that are left out of the source, one at a time: the simulator has to notice.
+ * Rules of docs/internals/RULES.md that are left out of the source, one at a time: the simulator has to notice.
  *
  * A patch is exact text and what replaces it; one that no longer applies is an error, so that a rule which moved takes its
  * mutant along. Shipped code has no switch for any of this.
@@ -14,7 +14,7 @@ export interface Patch {
 }
 
 export interface Mutant {
-  /** Its name in docs/RULES.md. */
+  /** Its name in docs/internals/RULES.md. */
   readonly rule: string;
   /** What does not hold any more. */
   readonly without: string;

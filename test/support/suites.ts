@@ -1,5 +1,5 @@
 /**
- * Which test files each command runs (docs/TESTING.md). A new file needs no entry here: `npm test` runs it in a process of its
+ * Which test files each command runs (docs/internals/TESTING.md). A new file needs no entry here: `npm test` runs it in a process of its
  * own, and `npm run test:full` runs it if it scales with the effort.
  */
 import { readdirSync, readFileSync } from 'node:fs';

@@ -19,7 +19,7 @@ import { QUICK, codeOf, afterEachTidy, openStore, temporaryDir, until } from '..
 
 afterEachTidy();
 
-const DOCUMENT = new URL('../../docs/METRICS.md', import.meta.url);
+const DOCUMENT = new URL('../../docs/reference/METRICS.md', import.meta.url);
 
 /** The samples of a scrape by `name{labels}`, labels in their order. */
 function samplesOf(text: string): Map<string, number> {
@@ -54,7 +54,7 @@ describe('the list', () => {
     expect(new Set(names).size).toBe(names.length);
   });
 
-  test('docs/METRICS.md says of each what the list says, and of nothing else', () => {
+  test('docs/reference/METRICS.md says of each what the list says, and of nothing else', () => {
     const text = readFileSync(DOCUMENT, 'utf8');
     const tables = tablesOf(METRICS_BY_PART);
     if (process.env['HEARSAY_WRITE_DOCS'] === '1') writeFileSync(DOCUMENT, withTables(text, tables));

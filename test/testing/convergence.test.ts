@@ -144,7 +144,7 @@ describe('testConvergence', () => {
     },
   );
 
-  // A fault of the store, named in docs/CONSISTENCY.md.
+  // A fault of the store, named in docs/reference/CONSISTENCY.md.
   test('finds that a session may miss a write while two parts of a new cluster first meet', () => {
     const message = messageOf(() =>
       testConvergence({ ...booking, profile: 'sessions', replicas: 4, runs: 1, seed: 484 }),

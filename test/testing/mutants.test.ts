@@ -1,5 +1,5 @@
 /**
- * Whether the simulator would notice: rules of docs/RULES.md are left out of the source, one at a time, and the
+ * Whether the simulator would notice: rules of docs/internals/RULES.md are left out of the source, one at a time, and the
  * simulator has to find a schedule that breaks, by the kept schedules or by chance within a small budget.
  *
  * `npm test` tries a tenth of the mutants, `npm run test:full` all of them. support/mutant-catchers.json names the schedule to

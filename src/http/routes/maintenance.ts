@@ -48,7 +48,7 @@ const SINCE: Schema = {
 const BACKUP = {
   type: 'bytes',
   media: 'application/vnd.hearsay.backup',
-  description: 'A backup file, docs/BACKUP.md. Whole only if it ends with its end.',
+  description: 'A backup file, docs/guides/BACKUP.md. Whole only if it ends with its end.',
 } as const;
 const BACKUP_CODES = ['BackupAhead', 'RecordDamaged', 'StorageMissing'];
 
@@ -114,7 +114,7 @@ export const CARE_ROUTES: readonly Route[] = [
     answer: {
       type: 'bytes',
       media: 'application/jsonl',
-      description: 'Lines of JSON, docs/BACKUP.md. Whole only if the last one says so.',
+      description: 'Lines of JSON, docs/guides/BACKUP.md. Whole only if the last one says so.',
     },
     codes: ['InvalidValue', 'PathTooLong', 'RecordDamaged'],
     handle: ({ store, query, signal }) => ({

@@ -25,7 +25,7 @@ export const NODE_ROUTES: readonly Route[] = [
   {
     method: 'GET',
     path: '/metrics',
-    summary: 'The metrics of docs/METRICS.md, as Prometheus reads them',
+    summary: 'The metrics of docs/reference/METRICS.md, as Prometheus reads them',
     needs: 'read',
     answer: { type: 'text', media: METRICS_CONTENT_TYPE, description: 'Text format 0.0.4 of Prometheus.' },
     codes: ['DependencyMissing'],
