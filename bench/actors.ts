@@ -95,7 +95,7 @@ export async function growOld(dir: string, actorCount: number): Promise<Figures>
   const path = typed(keyPrefix('the only key'), 'register');
   const write = (i: number): void => void replica.write([setRegister(path, i % 100, 0)], now());
   const commit = (): Promise<void> => {
-    replica.seal(now());
+    replica.closeBatch(now());
     return storage.commit();
   };
   write(0);

@@ -108,7 +108,7 @@ export async function meet(
   relay.cut();
   await sleep(CUT_MS);
   await apart();
-  const connected = relay.mend();
+  const connected = relay.repair();
   await connected;
   const ms = Math.max(...(await Promise.all([left.call(synced), right.call(synced)])));
   await sleep(QUIET_MS);

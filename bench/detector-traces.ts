@@ -8,7 +8,12 @@
  * A node handles a timer that fell due during a pause before the messages that lie ready, the less favourable order.
  * All luck comes from the seed.
  */
-import { FailureDetector, heartbeatDelayMs, type DetectorOptions, type Verdict } from '../src/cluster/detector.ts';
+import {
+  FailureDetector,
+  heartbeatDelayMs,
+  type DetectorOptions,
+  type LivenessState,
+} from '../src/cluster/detector.ts';
 import { Random } from '../src/testing/random.ts';
 
 // ---------------------------------------------------------------- what can be late, and how
@@ -315,7 +320,7 @@ export class Simulation {
       if (node.tickAtMs > atMs) return;
       node.tickAtMs = Number.POSITIVE_INFINITY;
       const now = { monoMs: this.#monoMs(node), wallMs: this.#nowMs };
-      for (const verdict of node.detector.tick(now)) this.#told(node, verdict);
+      for (const livenessState of node.detector.tick(now)) this.#told(node, livenessState);
       this.#planTick(node);
     });
   }
@@ -456,7 +461,7 @@ export class Simulation {
     }
   }
 
-  #told(observer: Node, { peer: id, state }: Verdict): void {
+  #told(observer: Node, { peer: id, state }: LivenessState): void {
     const peer = this.#nodes.find((node) => node.id === id)!;
     const pair = `${observer.id} ${id}`;
     if (state === 'alive') {

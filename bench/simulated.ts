@@ -147,7 +147,7 @@ class SimulatedMesh {
   #commit(member: SimulatedMember): void {
     const { replica } = member;
     member.isSyncing = true;
-    const batch = replica.seal(this.#now());
+    const batch = replica.closeBatch(this.#now());
     replica.takeChanged();
     this.#at(this.nowMs + SYNC_MS * (1 + this.#random.next()), () => {
       member.isSyncing = false;

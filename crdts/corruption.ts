@@ -5,7 +5,7 @@
 import { HearsayError } from './error.ts';
 import type { Path } from './path.ts';
 
-export const recordDamaged = (path: Path, cause?: unknown): HearsayError => {
+export const corruptRecordError = (path: Path, cause?: unknown): HearsayError => {
   const text = 'the disk has damaged this record: it is fetched again from the next peer that is connected';
   return new HearsayError('RecordDamaged', text, { path }, cause);
 };
@@ -15,6 +15,6 @@ export function readStored<Result>(path: Path, read: () => Result): Result {
   try {
     return read();
   } catch (error) {
-    throw (error as HearsayError).code === 'Malformed' ? recordDamaged(path, error) : error;
+    throw (error as HearsayError).code === 'Malformed' ? corruptRecordError(path, error) : error;
   }
 }

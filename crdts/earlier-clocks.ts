@@ -84,7 +84,7 @@ export class EarlierClocks {
   }
 
   /** Forgets what `clock` contains. */
-  melt(clock: Clock): void {
+  prune(clock: Clock): void {
     if (this.#all.some((earlier) => clock.contains(earlier.clock)))
       this.#become(this.#all.filter((earlier) => !clock.contains(earlier.clock)));
   }

@@ -21,7 +21,7 @@
  */
 import { Reader, Writer } from './bytes.ts';
 import { Clock, type DotSet, gapsIn, roughlyMinus } from './clock.ts';
-import { readStored, recordDamaged } from './corruption.ts';
+import { readStored, corruptRecordError } from './corruption.ts';
 import type { Actor, Dot } from './dot.ts';
 import { DotIndex } from './dot-index.ts';
 import { EarlierClocks } from './earlier-clocks.ts';
@@ -34,7 +34,7 @@ import {
   expiryOf,
   join,
   NO_BYTES,
-  type Residue,
+  type CausalContext,
   type Row,
   readRow,
   type SentRecord,
@@ -57,16 +57,16 @@ export interface EngineObserver {
   /** In the place of `learned`, of all that a round has brought at its end: it may be a million intervals. */
   completed?(news: Clock): void;
   /** Ghosts of `actor` up to `n` may have been dropped, here or where it was told. */
-  floorRaised?(actor: Actor, n: number): void;
+  watermarkRaised?(actor: Actor, n: number): void;
   /** The disk has damaged the record at `path`: nobody may take what is left of it for the record. */
-  damaged?(path: Path): void;
+  corrupt?(path: Path): void;
 }
 
 /** After every path: they begin with `SYSTEM` or text. */
 export const PATHS_END: Path = '\xff';
 
 /** Rows that share a residue: fewer carry it themselves, which costs no key of its own. */
-const SHARED_RESIDUE_RECORDS_MIN = 4;
+const SHARED_CAUSAL_CONTEXT_RECORDS_MIN = 4;
 
 const writer = new Writer();
 
@@ -80,12 +80,13 @@ export function decodeRow(bytes: Uint8Array): Row | null {
 }
 
 /** `RecordDamaged`: a record is not on the disk as it was written. */
-export const isDamage = (error: unknown): boolean => error instanceof HearsayError && error.code === 'RecordDamaged';
+export const isCorruptionError = (error: unknown): boolean =>
+  error instanceof HearsayError && error.code === 'RecordDamaged';
 
 /** Tells the observer, and throws. */
 function refuseDamaged(path: Path, observer: EngineObserver): never {
-  observer.damaged?.(path);
-  throw recordDamaged(path);
+  observer.corrupt?.(path);
+  throw corruptRecordError(path);
 }
 
 /** Who writes to a counter has to read what it was; other types are written over, whatever they were. Throws `RecordDamaged`. */
@@ -114,7 +115,7 @@ export class Engine extends Records {
   readonly shard: number;
   readonly #observer: EngineObserver;
   readonly #storedClock: StoredClock;
-  readonly #storedFloors: StoredClock;
+  readonly #storedWatermarks: StoredClock;
   /** Shared residue by its number, as in the store. */
   readonly #shared = new Map<number, Clock>();
   /** Never used again, not even after a restart: rows keep the number of residue that has long melted. */
@@ -130,7 +131,7 @@ export class Engine extends Records {
   readonly #dotIndex: DotIndex;
   readonly #readRows: StoredMap<Row>;
   readonly #storedRows: StoredMap<Row | null>;
-  readonly #residues: StoredMap<Clock>;
+  readonly #causalContexts: StoredMap<Clock>;
   readonly #unionKey: string;
   readonly #earlier: EarlierClocks;
   #fallCount = 0;
@@ -154,18 +155,19 @@ export class Engine extends Records {
     this.#expiries = new StoredMap(store, space('x'), NOTHING);
     this.#empty = new StoredMap(store, space('e'), NOTHING);
     this.#storedRows = new StoredMap(store, space('r'), { encode: () => NO_BYTES, decode: decodeRow });
-    this.#residues = new StoredMap(store, space('s'), CLOCK);
+    this.#causalContexts = new StoredMap(store, space('s'), CLOCK);
     this.#unionKey = space('u');
     this.#earlier = new EarlierClocks(store, space('w'));
     this.#storedClock = new StoredClock(store, space('c'), this.clock);
-    this.#storedFloors = new StoredClock(store, space('f'), this.floors);
+    this.#storedWatermarks = new StoredClock(store, space('f'), this.watermarks);
     const union = store.get(this.#unionKey);
     if (union !== undefined) {
       const reader = new Reader(union);
       this.#sharedNext = reader.varint();
       this.#uncovered.addAll(Clock.read(reader));
     }
-    for (const [key, residue] of this.#residues.range('', KEYS_END)) this.#shared.set(numberOfKey(key), residue);
+    for (const [key, causalContext] of this.#causalContexts.range('', KEYS_END))
+      this.#shared.set(numberOfKey(key), causalContext);
   }
 
   /** Takes an actor that has written before, here or elsewhere: nobody else has it any more, and all that it wrote is in the clock. */
@@ -179,60 +181,60 @@ export class Engine extends Records {
   }
 
   /** Dots that cover some record and that the clock lacks. */
-  get residue(): Clock {
-    const residue = this.#uncovered.minus(this.clock);
-    if (!this.#earlier.isEmpty) residue.addAll(this.#earlier.union().minus(this.clock));
-    return residue;
+  get causalContext(): Clock {
+    const causalContext = this.#uncovered.minus(this.clock);
+    if (!this.#earlier.isEmpty) causalContext.addAll(this.#earlier.union().minus(this.clock));
+    return causalContext;
   }
 
   /** What covers the row at `path` here: the clock, and whatever else was seen of it. */
   coverage(row: Row, path: Path): DotSet {
-    const residue = this.#resolve(row.residue);
+    const causalContext = this.#resolve(row.causalContext);
     const earlier = this.#earlier.at(path);
     const clock = earlier === null ? this.clock : union(this.clock, earlier);
-    return residue === null ? clock : union(clock, residue);
+    return causalContext === null ? clock : union(clock, causalContext);
   }
 
   /** Of what covers the row at `path`, what the clock has not come to contain (and, where it has many gaps, what lies between these); null when that is nothing. */
-  residueOf(row: Row, path: Path): Clock | null {
-    const own = this.ownResidueOf(row);
+  causalContextOf(row: Row, path: Path): Clock | null {
+    const own = this.ownCausalContextOf(row);
     const earlier = this.#earlier.at(path);
     return earlier === null ? own : this.#sum(own, this.#lackingBeside(row, earlier));
   }
 
   /** As `residueOf`, of what is kept with the row itself. */
-  ownResidueOf(row: Row): Clock | null {
-    const residue = this.#unmelted(row.residue);
-    return residue && this.#lackingBeside(row, residue);
+  ownCausalContextOf(row: Row): Clock | null {
+    const causalContext = this.#unpruned(row.causalContext);
+    return causalContext && this.#lackingBeside(row, causalContext);
   }
 
   /** ⚑ omitted: none of the row's own dots. Who is sent one without its payload would count it as replaced. */
-  #lackingBeside({ entries }: Row, residue: Clock): Clock {
-    const lacking = this.#lacking(residue);
+  #lackingBeside({ entries }: Row, causalContext: Clock): Clock {
+    const lacking = this.#lacking(causalContext);
     for (const { actor, n } of entries) lacking.remove(actor, n);
     return lacking;
   }
 
   /** During a first fetch the clock has a gap for each event that was replaced: no residue may get a piece for each of them. */
-  #lacking(residue: Clock): Clock {
-    return roughlyMinus(residue, this.clock);
+  #lacking(causalContext: Clock): Clock {
+    return roughlyMinus(causalContext, this.clock);
   }
 
   /** null: the clock has come to contain all of it. */
-  #unmelted(residue: Residue): Clock | null {
-    const clock = this.#resolve(residue);
+  #unpruned(causalContext: CausalContext): Clock | null {
+    const clock = this.#resolve(causalContext);
     return clock === null || this.clock.contains(clock) ? null : clock;
   }
 
   /** True while some row may be covered by more than the clock: then equal clocks do not mean equal contents. */
-  get hasResidue(): boolean {
+  get hasCausalContext(): boolean {
     if (!this.#uncovered.isEmpty) this.#uncovered = this.#lacking(this.#uncovered);
     return !this.#uncovered.isEmpty || !this.#earlier.isEmpty;
   }
 
-  #resolve(residue: Residue): Clock | null {
+  #resolve(causalContext: CausalContext): Clock | null {
     // A number that is not there any more was melted: the clock has come to contain it.
-    return typeof residue === 'number' ? (this.#shared.get(residue) ?? null) : residue;
+    return typeof causalContext === 'number' ? (this.#shared.get(causalContext) ?? null) : causalContext;
   }
 
   // ---------------------------------------------------------------- looking for damage
@@ -306,41 +308,42 @@ export class Engine extends Records {
    * Joins records of one instant of a peer: `told` is its clock at that instant, `ahead` a part of it with all that my clock
    * lacks. ⚑ exact-push, residue: my clock gains just the dots received; what else I now cover stays on those records.
    */
-  receive(records: readonly SentRecord[], told: DotSet, ahead: Clock): void {
+  receive(records: readonly SentRecord[], advertised: DotSet, ahead: Clock): void {
     const unsent = ahead.clone();
     // Nor what was omitted: where it is not in my clock, as its sender believes, I must not claim to have seen it.
     for (const { entries } of records) for (const { actor, n } of entries) unsent.remove(actor, n);
     const beyond = this.#lacking(unsent);
-    const isMany = records.length >= SHARED_RESIDUE_RECORDS_MIN;
+    const isMany = records.length >= SHARED_CAUSAL_CONTEXT_RECORDS_MIN;
     // What records come to share that have shared this before. Several members may send the same at once.
-    const shared = new Map<Residue, Residue>();
+    const shared = new Map<CausalContext, CausalContext>();
     // A peer that is fetching itself sends hundreds in a row with the same residue.
-    let last: { readonly residue: Clock; readonly more: Clock | null } | undefined;
-    const beyondWith = (residue: Clock | null): Clock | null => {
-      if (residue === null) return beyond;
-      if (last?.residue.equals(residue) !== true) last = { residue, more: this.#sum(beyond, this.#lacking(residue)) };
+    let last: { readonly causalContext: Clock; readonly more: Clock | null } | undefined;
+    const beyondWith = (causalContext: Clock | null): Clock | null => {
+      if (causalContext === null) return beyond;
+      if (last?.causalContext.equals(causalContext) !== true)
+        last = { causalContext, more: this.#sum(beyond, this.#lacking(causalContext)) };
       return last.more;
     };
-    for (const { path, entries, residue } of records) {
+    for (const { path, entries, causalContext } of records) {
       const before = this.read(path);
       const after = join(
         before.entries,
         entries,
         this.clock,
         this.coverage(before, path),
-        residue === null ? told : union(told, residue),
+        causalContext === null ? advertised : union(advertised, causalContext),
       );
-      let kept: Residue | undefined;
-      if (isMany && residue === null && !(before.residue instanceof Clock)) {
-        kept = shared.get(before.residue);
+      let kept: CausalContext | undefined;
+      if (isMany && causalContext === null && !(before.causalContext instanceof Clock)) {
+        kept = shared.get(before.causalContext);
         if (kept === undefined) {
-          kept = this.#extended(before.residue, beyond);
+          kept = this.#extended(before.causalContext, beyond);
           if (kept instanceof Clock) kept = this.#share(kept);
-          shared.set(before.residue, kept);
+          shared.set(before.causalContext, kept);
         }
-      } else kept = this.#extended(before.residue, beyondWith(residue));
-      if (after !== before.entries || kept !== before.residue)
-        this.write(path, before, { entries: after, residue: kept });
+      } else kept = this.#extended(before.causalContext, beyondWith(causalContext));
+      if (after !== before.entries || kept !== before.causalContext)
+        this.write(path, before, { entries: after, causalContext: kept });
       for (const { kind, actor, n } of entries) if (kind !== 'omitted') this.learn(actor, n, n);
     }
   }
@@ -356,7 +359,7 @@ export class Engine extends Records {
       const lacking = entries.filter(({ kind, actor, n }) => kind === 'live' && this.pathOf(actor, n) === null);
       if (lacking.length === 0) continue;
       copied += lacking.length;
-      this.write(path, before, { entries: [...before.entries, ...lacking], residue: before.residue });
+      this.write(path, before, { entries: [...before.entries, ...lacking], causalContext: before.causalContext });
       for (const { actor, n } of lacking) this.learn(actor, n, n);
     }
     return copied;
@@ -366,12 +369,12 @@ export class Engine extends Records {
    * Of the paths with `start` <= path < `end`, a peer that has seen `told` holds none of `dead` any more. Removes them; what
    * replaced them may lie in `told` and not in my clock. ⚑ dead-covered: so these records cover it as residue.
    */
-  removeDeadBetween(start: Path, end: Path, dead: Clock, told: Clock): void {
-    const beyond = told.minus(this.clock);
+  removeDeadBetween(start: Path, end: Path, dead: Clock, advertised: Clock): void {
+    const beyond = advertised.minus(this.clock);
     for (const [path, row] of this.rows(start, end)) {
       const entries = row.entries.filter(({ kind, actor, n }) => kind !== 'live' || !dead.has(actor, n));
       if (entries.length === row.entries.length) continue;
-      this.write(path, row, { entries, residue: this.#sum(this.ownResidueOf(row), beyond) });
+      this.write(path, row, { entries, causalContext: this.#sum(this.ownCausalContextOf(row), beyond) });
     }
   }
 
@@ -388,16 +391,16 @@ export class Engine extends Records {
     const news = target.minus(this.clock);
     this.#storedClock.addAll(news);
     if (!news.isEmpty) this.#observer.completed?.(news);
-    this.melt();
+    this.prune();
   }
 
   /** Forgets residue that the clock has come to contain, and rows that were kept for it alone. */
-  melt(): void {
-    this.#earlier.melt(this.clock);
-    for (const [number, residue] of this.#shared) {
-      if (!this.clock.contains(residue)) continue;
+  prune(): void {
+    this.#earlier.prune(this.clock);
+    for (const [number, causalContext] of this.#shared) {
+      if (!this.clock.contains(causalContext)) continue;
       this.#shared.delete(number);
-      this.#residues.delete(keyOfNumber(number));
+      this.#causalContexts.delete(keyOfNumber(number));
     }
     if (this.#mayHaveEmpty) this.#dropEmpty();
   }
@@ -409,7 +412,7 @@ export class Engine extends Records {
     let keptCount = 0;
     for (const [path] of page) {
       const row = this.read(path);
-      if (row.entries.length === 0 && this.ownResidueOf(row) !== null) {
+      if (row.entries.length === 0 && this.ownCausalContextOf(row) !== null) {
         keptCount++;
         continue;
       }
@@ -428,14 +431,14 @@ export class Engine extends Records {
    */
   shrinkToHeld(
     visit: (path: Path, row: Row) => void,
-    isDamaged: (path: Path, row: Row | null) => boolean = (_, row) => row === null,
+    isCorrupt: (path: Path, row: Row | null) => boolean = (_, row) => row === null,
   ): void {
-    const damaged: Path[] = [];
-    for (const [path, row] of this.storedRows('', PATHS_END)) if (isDamaged(path, row)) damaged.push(path);
-    for (const index of [this.dots, this.ghostDots, this.#expiries, this.#empty]) {
+    const corrupt: Path[] = [];
+    for (const [path, row] of this.storedRows('', PATHS_END)) if (isCorrupt(path, row)) corrupt.push(path);
+    for (const index of [this.dots, this.tombstoneDots, this.#expiries, this.#empty]) {
       for (const [key] of [...index.range('', KEYS_END)]) index.delete(key);
     }
-    for (const path of damaged) this.#storedRows.delete(path);
+    for (const path of corrupt) this.#storedRows.delete(path);
     this.lists.forget('');
     const held = new Clock();
     this.#uncovered.clear();
@@ -443,11 +446,11 @@ export class Engine extends Records {
     // ⚑ forget-lost: else what was lost of the paths held before would count as removed here, and be removed at members.
     this.#earlier.narrow(() => []);
     for (const [path, row] of this.rows('', PATHS_END)) {
-      const { entries, residue } = row;
+      const { entries, causalContext } = row;
       visit(path, row);
       this.#note(path, EMPTY_ROW, row);
       // What the clock forgets, the residue of a row may have said as well: there it counts again.
-      const covered = this.#resolve(residue);
+      const covered = this.#resolve(causalContext);
       if (covered !== null) this.#uncover(covered);
       for (const entry of entries) {
         held.add(entry.actor, entry.n);
@@ -486,7 +489,7 @@ export class Engine extends Records {
     });
     this.#earlier.add(prefixes, this.clock.clone());
     this.#fallBackTo(held);
-    this.melt();
+    this.prune();
   }
 
   /** Paths are held since this event that were not held before. */
@@ -495,8 +498,8 @@ export class Engine extends Records {
   }
 
   /** Who follows changes, and has not read so many events of that actor, may have missed something that no event tells any more. */
-  untoldUpTo(actor: Actor): number {
-    return Math.max(this.floors.max(actor), this.#earlier.widenings.max(actor));
+  unadvertisedUpTo(actor: Actor): number {
+    return Math.max(this.watermarks.max(actor), this.#earlier.widenings.max(actor));
   }
 
   /** Of some paths more was seen than the clock says. */
@@ -510,10 +513,10 @@ export class Engine extends Records {
   }
 
   /** Writes what is written once for all changes of a batch: of the dot index, the clock, the floors, the union of residue. Call it before every commit. */
-  seal(): void {
+  closeBatch(): void {
     this.#dotIndex.save();
     this.#storedClock.save(writer);
-    this.#storedFloors.save(writer);
+    this.#storedWatermarks.save(writer);
     this.#earlier.save(writer);
     if (!this.#isUncoveredChanged) return;
     this.#isUncoveredChanged = false;
@@ -523,8 +526,8 @@ export class Engine extends Records {
     this.store.put(this.#unionKey, writer.finish());
   }
 
-  protected override raiseFloor(actor: Actor, n: number): void {
-    if (this.#storedFloors.add(actor, 1, n)) this.#observer.floorRaised?.(actor, n);
+  protected override raiseWatermark(actor: Actor, n: number): void {
+    if (this.#storedWatermarks.add(actor, 1, n)) this.#observer.watermarkRaised?.(actor, n);
   }
 
   protected override learn(actor: Actor, from: number, to: number): void {
@@ -539,11 +542,11 @@ export class Engine extends Records {
   }
 
   /** As it is where there is nothing to add to it: a number, which costs a record a byte. */
-  #extended(residue: Residue, more: Clock | null): Residue {
-    const own = this.#unmelted(residue);
-    if (more === null || more.isEmpty) return own === null ? null : residue;
+  #extended(causalContext: CausalContext, more: Clock | null): CausalContext {
+    const own = this.#unpruned(causalContext);
+    if (more === null || more.isEmpty) return own === null ? null : causalContext;
     if (own === null) return more;
-    return own.contains(more) ? residue : this.#sum(more, this.#lacking(own));
+    return own.contains(more) ? causalContext : this.#sum(more, this.#lacking(own));
   }
 
   #sum(a: Clock | null, b: Clock | null): Clock | null {
@@ -553,32 +556,32 @@ export class Engine extends Records {
     return sum;
   }
 
-  #share(residue: Clock): number {
+  #share(causalContext: Clock): number {
     const number = this.#sharedNext++;
-    this.#shared.set(number, residue);
-    this.#residues.put(keyOfNumber(number), residue);
-    this.#uncover(residue);
+    this.#shared.set(number, causalContext);
+    this.#causalContexts.put(keyOfNumber(number), causalContext);
+    this.#uncover(causalContext);
     return number;
   }
 
-  #uncover(residue: Clock): void {
-    this.#uncovered.addAll(residue);
+  #uncover(causalContext: Clock): void {
+    this.#uncovered.addAll(causalContext);
     this.#isUncoveredChanged = true;
   }
 
   /** With the row, what is known of when it expires and of what it covers. */
   protected override write(path: Path, before: Row, next: Row): void {
     // Residue that the clock has come to contain says nothing any more, and would keep a row that is empty.
-    const isMelted = next.residue !== null && this.#unmelted(next.residue) === null;
-    const after = isMelted ? { entries: next.entries, residue: null } : next;
+    const isPruned = next.causalContext !== null && this.#unpruned(next.causalContext) === null;
+    const after = isPruned ? { entries: next.entries, causalContext: null } : next;
     super.write(path, before, after);
-    if (after.residue instanceof Clock) this.#uncover(after.residue);
+    if (after.causalContext instanceof Clock) this.#uncover(after.causalContext);
     this.#note(path, before, after);
     this.#observer.changed?.(path, before, after);
   }
 
   #note(path: Path, before: Row, after: Row): void {
-    if (after.entries.length === 0 && after.residue !== null) {
+    if (after.entries.length === 0 && after.causalContext !== null) {
       this.#empty.put(path, null);
       this.#mayHaveEmpty = true;
     }

@@ -183,7 +183,7 @@ export class ListOrder {
   #count(counts: ListCounts, i: number, nowMs: number, isReverse: boolean, edge?: string): number {
     const stretch = counts.at(i);
     const recordsMax = RECORDS_MAX + counts.stretches.length / STRETCHES_A_RECORD;
-    if (stretch.isSoAt(nowMs) && this.#mend(counts, stretch, 2 * recordsMax)) return i;
+    if (stretch.isSoAt(nowMs) && this.#repair(counts, stretch, 2 * recordsMax)) return i;
     if (stretch.count === 0) counts.epoch++;
     stretch.forget(true);
     const { from } = stretch;
@@ -211,7 +211,7 @@ export class ListOrder {
   }
 
   /** Looks again at the places in it that have changed. False: all of it is to be read, for there may be too much in it by now, or nothing. */
-  #mend({ hasMoves }: ListCounts, stretch: Stretch, recordsMax: number): boolean {
+  #repair({ hasMoves }: ListCounts, stretch: Stretch, recordsMax: number): boolean {
     const { found, changed } = stretch;
     if (changed.length === 0 || found === null) return changed.length === 0;
     [this.#sinceMs, this.#untilMs] = [stretch.sinceMs, stretch.untilMs];

@@ -68,8 +68,8 @@ export class Positions {
   readonly #runs = new Map<string, Run>();
 
   /** `luck`: 8 bytes that no other writer has, nor this one in another run. */
-  constructor(luck: Uint8Array) {
-    this.#writer = Array.from(luck.subarray(0, WRITER_CHARS), (byte) => DIGITS[byte % DIGITS.length]).join('');
+  constructor(randomness: Uint8Array) {
+    this.#writer = Array.from(randomness.subarray(0, WRITER_CHARS), (byte) => DIGITS[byte % DIGITS.length]).join('');
   }
 
   /** A new name between `left` and `right`, which are neighbours; null: the end of the list. */

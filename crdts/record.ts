@@ -45,14 +45,14 @@ export interface Entry {
  * Dots covered for one path and not (yet) in the clock: none, a small clock of its own, or the number of a shared
  * snapshot that came with the frame which brought the record (see `Engine.addResidue`).
  */
-export type Residue = null | Clock | number;
+export type CausalContext = null | Clock | number;
 
 export interface Row {
   readonly entries: readonly Entry[];
-  readonly residue: Residue;
+  readonly causalContext: CausalContext;
 }
 
-export const EMPTY_ROW: Row = { entries: [], residue: null };
+export const EMPTY_ROW: Row = { entries: [], causalContext: null };
 export const NO_BYTES: Uint8Array = new Uint8Array(0);
 /** What is unreadable, in errors. */
 const RECORD = 'a record';
@@ -137,14 +137,14 @@ function kindOf(flags: number): EntryKind {
 
 /** The row as it is stored: its residue, then its dots. */
 export function writeRow(writer: Writer, row: Row): void {
-  if (row.residue === null) {
+  if (row.causalContext === null) {
     writer.byte(0);
-  } else if (typeof row.residue === 'number') {
+  } else if (typeof row.causalContext === 'number') {
     writer.byte(1);
-    writer.varint(row.residue);
+    writer.varint(row.causalContext);
   } else {
     writer.byte(2);
-    row.residue.write(writer);
+    row.causalContext.write(writer);
   }
   for (const entry of row.entries) {
     writer.byte(flagsOf(entry));
@@ -160,7 +160,7 @@ export function writeRow(writer: Writer, row: Row): void {
 export function readRow(reader: Reader): Row {
   const tag = reader.byte();
   refuseUnless(tag <= 2, RECORD);
-  const residue = tag === 0 ? null : tag === 1 ? reader.varint() : Clock.read(reader);
+  const causalContext = tag === 0 ? null : tag === 1 ? reader.varint() : Clock.read(reader);
   let entries: Entry[] = [];
   while (!reader.done) {
     const flags = reader.byte();
@@ -171,14 +171,14 @@ export function readRow(reader: Reader): Row {
     const expires = flags & HAS_EXPIRY ? reader.varint() : 0;
     entries = pushed(entries, { actor, n, time, kind, expires, body: reader.blob() });
   }
-  return { entries, residue };
+  return { entries, causalContext };
 }
 
 /** A record on its way to another replica, with the residue it has at the sender. */
 export interface SentRecord {
   readonly path: string;
   readonly entries: readonly Entry[];
-  readonly residue: Clock | null;
+  readonly causalContext: Clock | null;
 }
 
 /**
@@ -194,10 +194,10 @@ export function writeRecords(writer: Writer, records: readonly SentRecord[]): vo
   for (const actor of actors.keys()) writer.byteString(actor);
   const lastN = new Array<number>(actors.size).fill(0);
   let lastTime = 0;
-  for (const { path, entries, residue } of records) {
+  for (const { path, entries, causalContext } of records) {
     writer.byteStringBlob(path);
-    writer.varint(2 * entries.length + (residue === null ? 0 : 1));
-    if (residue !== null) residue.write(writer);
+    writer.varint(2 * entries.length + (causalContext === null ? 0 : 1));
+    if (causalContext !== null) causalContext.write(writer);
     for (const entry of entries) {
       const actor = actors.get(entry.actor) as number;
       // One byte for the flags and the first few actors; most messages name no more.
@@ -223,7 +223,7 @@ export function readRecords(reader: Reader, pathBytesMax: number): SentRecord[] 
     const path = reader.byteStringBlob();
     refuseUnless(path.length <= pathBytesMax, RECORD);
     const head = reader.varint();
-    const residue = head % 2 === 1 ? Clock.read(reader) : null;
+    const causalContext = head % 2 === 1 ? Clock.read(reader) : null;
     let entries: Entry[] = [];
     for (let left = Math.floor(head / 2); left > 0; left--) {
       const first = reader.varint();
@@ -245,7 +245,7 @@ export function readRecords(reader: Reader, pathBytesMax: number): SentRecord[] 
       refuseUnless(n > 0 && n < NUMBERS_END && time >= 0 && time < NUMBERS_END, RECORD);
       entries = pushed(entries, { actor, n, time, kind, expires, body });
     }
-    records.push({ path, entries, residue });
+    records.push({ path, entries, causalContext });
   }
   return records;
 }

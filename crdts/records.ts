@@ -73,7 +73,7 @@ export class Records {
   /** The clock. Read it; only this class changes it. */
   readonly clock: Clock;
   /** Per actor, up to where ghosts were dropped here or at whoever told us: as the clock of 1–n. */
-  readonly floors: Clock;
+  readonly watermarks: Clock;
   /** The actor of this run, once `begin` was called. Read it; `begin` sets it. */
   actor: Actor | null = null;
   readonly #rows: OrderedStore<Row>;
@@ -81,20 +81,20 @@ export class Records {
   #writes = 0;
   readonly lists = new Lists();
   protected readonly dots: DotPaths;
-  protected readonly ghostDots: OrderedStore<null>;
+  protected readonly tombstoneDots: OrderedStore<null>;
 
   constructor(
     rows: OrderedStore<Row>,
     dots: DotPaths,
-    ghosts: OrderedStore<null>,
+    tombstones: OrderedStore<null>,
     clock = new Clock(),
-    floors = new Clock(),
+    watermarks = new Clock(),
   ) {
     this.clock = clock;
-    this.floors = floors;
+    this.watermarks = watermarks;
     this.#rows = rows;
     this.dots = dots;
-    this.ghostDots = ghosts;
+    this.tombstoneDots = tombstones;
   }
 
   /** Takes the actor that local events get from now on. It must be new: random, and never used before by anyone. */
@@ -154,9 +154,9 @@ export class Records {
   }
 
   /** The ghosts held here, in dot order, after the dot `after`; at most `limit`. */
-  ghosts(limit: number, after?: Dot): Dot[] {
+  tombstones(limit: number, after?: Dot): Dot[] {
     const start = after === undefined ? '' : keyOfDot(after.actor, after.n + 1);
-    return Array.from(this.ghostDots.range(start, '\u0100', { limit }), ([key]) => dotOfKey(key));
+    return Array.from(this.tombstoneDots.range(start, '\u0100', { limit }), ([key]) => dotOfKey(key));
   }
 
   /** Where `dot` is held; null when it is not. */
@@ -179,7 +179,7 @@ export class Records {
     const { keep, kind, body, expires } = decision;
     // A literal with all fields in their order: V8 builds `{ ...dot, … }` through slow transitions, microseconds each.
     const entry = { actor, n: dot.n, time, kind, expires, body };
-    this.write(edit.path, before, { entries: pushed([...keep], entry), residue: before.residue });
+    this.write(edit.path, before, { entries: pushed([...keep], entry), causalContext: before.causalContext });
     this.learn(actor, dot.n, dot.n);
     return dot;
   }
@@ -188,14 +188,14 @@ export class Records {
    * Joins records of a peer that has seen `told`, all of those in which it holds a dot that my clock lacks; then my clock
    * contains `told`.
    */
-  merge(records: readonly SentRecord[], told: Clock): void {
+  merge(records: readonly SentRecord[], advertised: Clock): void {
     for (const { path, entries } of records) {
       const before = this.read(path);
-      const after = join(before.entries, entries, this.clock, this.clock, told);
-      if (after !== before.entries) this.write(path, before, { entries: after, residue: null });
+      const after = join(before.entries, entries, this.clock, this.clock, advertised);
+      if (after !== before.entries) this.write(path, before, { entries: after, causalContext: null });
       for (const { actor, n } of entries) this.learn(actor, n, n);
     }
-    told.forEach((actor, from, to) => this.learn(actor, from, to));
+    advertised.forEach((actor, from, to) => this.learn(actor, from, to));
   }
 
   /**
@@ -213,8 +213,8 @@ export class Records {
    * Drops a ghost and raises the floor of its actor; nothing where it is not held. Whether it may go is the caller's to know, who may have its
    * record at hand.
    */
-  dropGhost(actor: Actor, n: number, path = this.pathOf(actor, n) ?? '', before = this.read(path)): void {
-    if (this.#remove(path, before, actor, n, 'ghost')) this.raiseFloor(actor, n);
+  dropTombstone(actor: Actor, n: number, path = this.pathOf(actor, n) ?? '', before = this.read(path)): void {
+    if (this.#remove(path, before, actor, n, 'ghost')) this.raiseWatermark(actor, n);
   }
 
   /** Takes one dot out of its record; false where no such dot of that kind is held. */
@@ -225,12 +225,12 @@ export class Records {
     return isThere;
   }
 
-  raiseFloors(floors: Clock): void {
-    floors.forEach((actor, _, to) => this.raiseFloor(actor, to));
+  raiseWatermarks(watermarks: Clock): void {
+    watermarks.forEach((actor, _, to) => this.raiseWatermark(actor, to));
   }
 
-  protected raiseFloor(actor: Actor, n: number): void {
-    this.floors.add(actor, 1, n);
+  protected raiseWatermark(actor: Actor, n: number): void {
+    this.watermarks.add(actor, 1, n);
   }
 
   protected learn(actor: Actor, from: number, to: number): void {
@@ -241,7 +241,7 @@ export class Records {
   protected write(path: Path, before: Row, after: Row): void {
     this.#writes++;
     if (before.entries !== after.entries) this.lists.written(path, before.entries, after.entries);
-    if (after.entries.length === 0 && after.residue === null) this.#rows.delete(path);
+    if (after.entries.length === 0 && after.causalContext === null) this.#rows.delete(path);
     else this.#rows.put(path, after);
     // What stays, stays in its order, before what is new. If it did not, it would go, and be put there again.
     let kept = 0;
@@ -252,7 +252,7 @@ export class Records {
       }
       const key = keyOfDot(entry.actor, entry.n);
       this.dots.delete(key);
-      if (entry.kind === 'ghost') this.ghostDots.delete(key);
+      if (entry.kind === 'ghost') this.tombstoneDots.delete(key);
     }
     for (; kept < after.entries.length; kept++) this.index(path, after.entries[kept] as Entry);
   }
@@ -260,7 +260,7 @@ export class Records {
   protected index(path: Path, entry: Entry): void {
     const key = keyOfDot(entry.actor, entry.n);
     this.dots.put(key, path);
-    if (entry.kind === 'ghost') this.ghostDots.put(key, null);
+    if (entry.kind === 'ghost') this.tombstoneDots.put(key, null);
   }
 }
 

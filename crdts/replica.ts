@@ -75,14 +75,14 @@ export class Replica extends Handles<void> {
     writer.byte(FORMAT);
     mine.clock.write(writer);
     known.write(writer);
-    mine.floors.write(writer);
+    mine.watermarks.write(writer);
     // Ghosts that were dropped here cannot tell of their deletes: then what is still alive tells it instead.
-    const isBelowFloor = !mine.floors.intersect(missing).isEmpty;
-    writer.byte(isBelowFloor ? 1 : 0);
-    if (isBelowFloor) this.#heldIn(known).write(writer);
+    const isBelowWatermark = !mine.watermarks.intersect(missing).isEmpty;
+    writer.byte(isBelowWatermark ? 1 : 0);
+    if (isBelowWatermark) this.#heldIn(known).write(writer);
     writeRecords(
       writer,
-      Array.from(paths, (path) => ({ path, entries: mine.read(path).entries, residue: null })),
+      Array.from(paths, (path) => ({ path, entries: mine.read(path).entries, causalContext: null })),
     );
     return writer.finish();
   }
@@ -102,24 +102,24 @@ export class Replica extends Handles<void> {
     const mine = this.#records;
     const reader = new Reader(changes);
     refuseUnless(reader.byte() === FORMAT, 'changes');
-    const told = Clock.read(reader);
+    const advertised = Clock.read(reader);
     const known = Clock.read(reader);
-    const floors = Clock.read(reader);
+    const watermarks = Clock.read(reader);
     const held = reader.byte() === 1 ? Clock.read(reader) : null;
     const records = readRecords(reader, PATH_BYTES_MAX);
     for (const record of records) checkRecord(record);
-    if (!mine.clock.contains(known) || (held !== null && this.#isHeldOutside(told, known, records))) {
+    if (!mine.clock.contains(known) || (held !== null && this.#isHeldOutside(advertised, known, records))) {
       throw new HearsayError('ChangesOutOfOrder', 'ask again, with the clock of now');
     }
     for (const { entries } of records) for (const { time } of entries) this.#time.observe(time, this.host.nowMs());
-    mine.merge(records, told);
+    mine.merge(records, advertised);
     if (held !== null) mine.removeDead(known, held);
-    mine.raiseFloors(floors);
+    mine.raiseWatermarks(watermarks);
   }
 
   /** True when a dot held here, that the sender has seen, lies neither in the scope of what it lists nor in its records. */
-  #isHeldOutside(told: Clock, scope: Clock, records: readonly SentRecord[]): boolean {
-    const outside = told.intersect(this.#records.clock).minus(scope);
+  #isHeldOutside(advertised: Clock, scope: Clock, records: readonly SentRecord[]): boolean {
+    const outside = advertised.intersect(this.#records.clock).minus(scope);
     for (const { entries } of records) for (const { actor, n } of entries) outside.remove(actor, n);
     return this.#records.walk(outside, 1).length > 0;
   }
@@ -131,10 +131,10 @@ export class Replica extends Handles<void> {
   forget(clocks: readonly Uint8Array[]): void {
     const mine = this.#records;
     const all = clocks.map((clock) => Clock.read(new Reader(clock)));
-    for (const { actor, n } of mine.ghosts(Infinity)) {
+    for (const { actor, n } of mine.tombstones(Infinity)) {
       const row = mine.read(mine.pathOf(actor, n) as string);
       const isMark = row.entries.some((entry) => entry.actor === actor && entry.n === n && entry.body.length > 0);
-      if (!isMark && all.every((clock) => clock.has(actor, n))) mine.dropGhost(actor, n);
+      if (!isMark && all.every((clock) => clock.has(actor, n))) mine.dropTombstone(actor, n);
     }
   }
 }

@@ -257,14 +257,14 @@ async function printListing(
   options: ListOptions,
 ): Promise<number> {
   let count = 0;
-  let damagedCount = 0;
+  let corruptCount = 0;
   for await (const items of pages) {
     for (const line of lines(items, options, count === 0 ? head : null)) await print(line);
     count += items.length;
-    damagedCount += items.filter(({ isDamaged }) => isDamaged === true).length;
+    corruptCount += items.filter(({ isDamaged }) => isDamaged === true).length;
   }
-  if (damagedCount > 0) {
-    note(`The disk has damaged ${damagedCount} of them: "hearsay verify" says what to do.`);
+  if (corruptCount > 0) {
+    note(`The disk has damaged ${corruptCount} of them: "hearsay verify" says what to do.`);
     process.exitCode = EXIT.failed;
   }
   return count;

@@ -53,12 +53,12 @@ export async function verify({ json, repair = false, ...options }: VerifyOptions
     await print(summary(report));
   }
   if (report.isGood) return;
-  const damaged = `${findingsText(report)} in ${count(report.records)} records`;
+  const corrupt = `${findingsText(report)} in ${count(report.records)} records`;
   const { notRepaired } = report;
   throw new Failure(
     EXIT.failed,
     'Damaged',
-    notRepaired === undefined ? damaged : `${damaged}; not repaired: ${notRepaired}`,
+    notRepaired === undefined ? corrupt : `${corrupt}; not repaired: ${notRepaired}`,
     {
       hint:
         'file-unreadable' in report.counts

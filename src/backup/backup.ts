@@ -72,7 +72,7 @@ export function* piecesOf(
     yield* allRecords(engine, tally);
   } else {
     yield* changedRecords(engine, engine.clock.minus(since.clock), tally);
-    if (!engine.residue.isEmpty) yield* recordsWithResidue(engine, tally);
+    if (!engine.causalContext.isEmpty) yield* recordsWithCausalContext(engine, tally);
     yield* alive(engine, since.clock, tally);
   }
   const { records, dots, sum } = tally;
@@ -121,7 +121,7 @@ function headerOf(store: OrderedStore, engine: Engine, since: BackupSince | null
       name: (entry && readRecord(saved.node, entry.body)?.entry.name) ?? '',
       createdMs: Date.now(),
       clock: engine.clock,
-      floors: engine.floors,
+      floors: engine.watermarks,
       since: since?.id ?? null,
       ...(hasMoved && { holding }),
       ...(removals.size > 0 && {
@@ -160,11 +160,11 @@ function* changedRecords(engine: Engine, ahead: Clock, tally: Tally): Generator<
   }
 }
 
-function* recordsWithResidue(engine: Engine, tally: Tally): Generator<BackupPiece | null> {
+function* recordsWithCausalContext(engine: Engine, tally: Tally): Generator<BackupPiece | null> {
   const piece = new RecordsPiece(engine, tally);
   let count = 0;
   for (const [path, row] of engine.rows('', PATHS_END)) {
-    if (engine.ownResidueOf(row) !== null && piece.add(path, row)) yield piece.take();
+    if (engine.ownCausalContextOf(row) !== null && piece.add(path, row)) yield piece.take();
     else if (++count % STEP_DOTS === 0) yield null;
   }
   yield piece.take();
@@ -184,7 +184,7 @@ class RecordsPiece {
 
   /** True when it is full. */
   add(path: Path, row: Row): boolean {
-    this.#records.push({ path, entries: row.entries, residue: this.#engine.ownResidueOf(row) });
+    this.#records.push({ path, entries: row.entries, causalContext: this.#engine.ownCausalContextOf(row) });
     this.#tally.records++;
     this.#tally.sum.addRow(path, row);
     this.#bytes += row.entries.reduce((sum, { body }) => sum + body.length + 32, path.length);

@@ -1,7 +1,7 @@
 /** Makes the data file of a store as small as what is in it: `compact({ dir })`. */
 import { compactLmdb } from '../storage/lmdb/compact.ts';
 import { openLmdb } from '../storage/lmdb/lmdb.ts';
-import { hasDamaged, type Lost, settle } from './salvage.ts';
+import { hasCorrupt, type Lost, settle } from './salvage.ts';
 
 export interface CompactOptions {
   readonly dir: string;
@@ -28,15 +28,15 @@ export interface Compacted {
 export async function compact({ dir, salvage = false }: CompactOptions): Promise<Compacted> {
   let lost: Lost | undefined;
   const compacted = await compactLmdb(dir, salvage ? (store, gaps) => void (lost = settle(store, gaps)) : null);
-  if (salvage) lost ??= await leaveOutDamaged(dir);
+  if (salvage) lost ??= await leaveOutCorrupt(dir);
   return { ...compacted, ...(lost !== undefined && { lost }) };
 }
 
 /** Of a file whose pages are whole. Undefined: every record in it can be read. */
-async function leaveOutDamaged(dir: string): Promise<Lost | undefined> {
+async function leaveOutCorrupt(dir: string): Promise<Lost | undefined> {
   const storage = await openLmdb({ dir });
   try {
-    if (!hasDamaged(storage)) return undefined;
+    if (!hasCorrupt(storage)) return undefined;
     const lost = settle(storage, []);
     await storage.commit();
     return lost;

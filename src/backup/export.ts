@@ -32,7 +32,7 @@ import { byPrecedence, encodeValue, overwrite, registerValue } from '../../crdts
 import { isOn, turnOn } from '../../crdts/types/toggle.ts';
 import type { Value } from '../../crdts/value.ts';
 import type { Snapshot } from '../storage/contract.ts';
-import { nameOfDamaged, prefixOf } from '../inspect/place.ts';
+import { nameOfCorrupt, prefixOf } from '../inspect/place.ts';
 import { readableRows } from '../inspect/readable.ts';
 import { RemovalNotes } from '../replica/removal-notes.ts';
 import { nextTurn } from '../node/turns.ts';
@@ -82,8 +82,8 @@ export async function* exportedItems(
   const nowMs = Date.now();
   let count = 0;
   let bytes = 0;
-  const damaged: Path[] = [];
-  const rows = readableRows(engine, { start: range[0], end: range[1], damaged: (path) => damaged.push(path) });
+  const corrupt: Path[] = [];
+  const rows = readableRows(engine, { start: range[0], end: range[1], corrupt: (path) => corrupt.push(path) });
   for (const [path, { entries: stored }] of rows) {
     const entries = removed.seen(path, stored);
     // Of a document every chunk counts, also where several came to lie in one record.
@@ -95,15 +95,15 @@ export async function* exportedItems(
     signal?.throwIfAborted();
     await nextTurn();
   }
-  if (damaged.length > 0) throw incomplete(damaged);
+  if (corrupt.length > 0) throw incomplete(corrupt);
 }
 
 /** Keys that an error names. */
 const KEYS_NAMED = 20;
 
-function incomplete(damaged: readonly Path[]): HearsayError {
-  const keys = [...new Set(damaged.slice(0, KEYS_NAMED).map((path) => nameOfDamaged(path)))];
-  const count = damaged.length;
+function incomplete(corrupt: readonly Path[]): HearsayError {
+  const keys = [...new Set(corrupt.slice(0, KEYS_NAMED).map((path) => nameOfCorrupt(path)))];
+  const count = corrupt.length;
   const text =
     `${count} ${count === 1 ? 'record is' : 'records are'} missing, since the disk has damaged ${count === 1 ? 'it' : 'them'}: ` +
     'with a member connected, "hearsay verify --repair" has it send them again';

@@ -11,13 +11,13 @@ import { endOfKeys } from '../../crdts/stored-map.ts';
 import { endOfPrefix, SYSTEM } from '../../crdts/path.ts';
 import { IDENTITY_KEY, saveIdentity } from '../cluster/identity.ts';
 import type { Snapshot, Storage } from '../storage/contract.ts';
-import { DamagedStorage } from '../storage/integrity/corrupt-storage.ts';
+import { CorruptStorage } from '../storage/integrity/corrupt-storage.ts';
 import { memoryStorage } from '../storage/memory.ts';
-import { behindDamage } from '../inspect/readable.ts';
+import { behindCorruption } from '../inspect/readable.ts';
 
 /** Takes over `storage`. One that is whole is given back as it is. */
 export function legible(storage: Storage): Storage {
-  if (!(storage instanceof DamagedStorage)) return storage;
+  if (!(storage instanceof CorruptStorage)) return storage;
   const { kind, pendingBytes, refuseDamaged } = storage;
   return {
     ...{ kind, pendingBytes, refuseDamaged },
@@ -29,14 +29,14 @@ export function legible(storage: Storage): Storage {
   };
 }
 
-function readingOf(store: DamagedStorage): OrderedStore {
+function readingOf(store: CorruptStorage): OrderedStore {
   return {
     get(key) {
       for (const [, value] of this.range(key, `${key}\0`)) return value;
       return undefined;
     },
     range: (start, end, options) =>
-      isVital(start, end) ? store.range(start, end, options) : behindDamage(store, start, end, options),
+      isVital(start, end) ? store.range(start, end, options) : behindCorruption(store, start, end, options),
     put: () => store.put(),
     delete: () => store.delete(),
   };

@@ -247,7 +247,7 @@ export class Building {
         this.#header = piece.header;
         return;
       case 'records':
-        for (const { path, entries, residue } of piece.records) this.#put(path, { entries, residue });
+        for (const { path, entries, causalContext } of piece.records) this.#put(path, { entries, causalContext });
         this.records += piece.records.length;
         return;
       case 'alive':
@@ -270,8 +270,8 @@ export class Building {
     const dead = scopeOf(alive, clock).minus(alive.held);
     while (!dead.isEmpty) {
       for (const { actor, n, path } of this.#engine.walk(dead, 256)) {
-        const { entries, residue } = this.#engine.read(path);
-        this.#put(path, { entries: entries.filter((entry) => entry.n !== n || entry.actor !== actor), residue });
+        const { entries, causalContext } = this.#engine.read(path);
+        this.#put(path, { entries: entries.filter((entry) => entry.n !== n || entry.actor !== actor), causalContext });
       }
     }
   }
@@ -290,8 +290,8 @@ export class Building {
     const header = this.#header as BackupHeader;
     const { cluster, interests, role, name, createdMs, holding = [], disowned } = header;
     this.#engine.complete(header.clock);
-    this.#engine.raiseFloors(header.floors);
-    this.#engine.seal();
+    this.#engine.raiseWatermarks(header.floors);
+    this.#engine.closeBatch();
     const removals = new RemovalNotes(this.#engine);
     for (const note of header.removals ?? []) removals.add(decodeNote(Buffer.from(note, 'base64url')));
     // ⚑ backup-true: what the store had, not what these records come to: where a value in an incremental backup is not what was written, verify and the

@@ -9,7 +9,7 @@
  * The clock then names what is held and nothing else, so that members send again all that was lost, as they do after a loss that the guard has
  * found (src/repair/guard.ts).
  */
-import { Engine, isDamage, PATHS_END } from '../../crdts/engine.ts';
+import { Engine, isCorruptionError, PATHS_END } from '../../crdts/engine.ts';
 import { type Path, SYSTEM } from '../../crdts/path.ts';
 import type { Row } from '../../crdts/record.ts';
 import type { HeldDot } from '../../crdts/records.ts';
@@ -19,7 +19,7 @@ import { sha256 } from '../system/hash.ts';
 import type { Gap } from '../storage/lmdb/compact.ts';
 import { Fingerprint } from '../repair/fingerprint.ts';
 import { isLegible } from '../inspect/corruption.ts';
-import { nameOfDamaged } from '../inspect/place.ts';
+import { nameOfCorrupt } from '../inspect/place.ts';
 import { isAnyOf } from './legible.ts';
 
 export interface Lost {
@@ -38,7 +38,7 @@ const DOTS_AT_ONCE = 1_000;
 const FINGERPRINT_KEY = 'k\0\0';
 
 /** Whether there is a record that nobody can read. */
-export function hasDamaged(store: OrderedStore): boolean {
+export function hasCorrupt(store: OrderedStore): boolean {
   for (const [path, row] of new Engine(store).storedRows('', PATHS_END)) if (isLost(path, row)) return true;
   return false;
 }
@@ -51,7 +51,7 @@ export function settle(store: OrderedStore, gaps: readonly Gap[]): Lost {
   const lost = lostIn(engine);
   const sum = new Fingerprint(sha256);
   engine.shrinkToHeld((path, row) => sum.addRow(path, row), isLost);
-  engine.seal();
+  engine.closeBatch();
   // Where no record is missing and the sum is another, a value has changed: then the one that was kept is right, and says so.
   if (lost.size > 0 || store.get(FINGERPRINT_KEY) === undefined) {
     store.put(FINGERPRINT_KEY, sum.bytes());
@@ -61,7 +61,7 @@ export function settle(store: OrderedStore, gaps: readonly Gap[]): Lost {
   return {
     records: lost.size,
     isAtLeast: isLostOf('d', 'i') && isLostOf('r'),
-    keys: [...new Set([...lost].filter((path) => !path.startsWith(SYSTEM)).map((path) => nameOfDamaged(path)))].slice(
+    keys: [...new Set([...lost].filter((path) => !path.startsWith(SYSTEM)).map((path) => nameOfCorrupt(path)))].slice(
       0,
       KEYS_NAMED,
     ),
@@ -83,7 +83,7 @@ function isHeld(engine: Engine, held: HeldDot): boolean {
   try {
     return isLegible(held.path, engine.rowOf(held));
   } catch (error) {
-    if (isDamage(error)) return false;
+    if (isCorruptionError(error)) return false;
     throw error;
   }
 }

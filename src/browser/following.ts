@@ -28,7 +28,7 @@ import { Draft, type DraftBase } from '../store/draft.ts';
 import { Drafting } from '../store/drafting.ts';
 import type { Demand, WritingHost } from '../store/store-host.ts';
 import { intentOf } from './intent.ts';
-import type { Heir, Kept } from './own-writes.ts';
+import type { Successor, Kept } from './own-writes.ts';
 import type { Marks } from '../storage/indexeddb/rolling-log.ts';
 import { type Done, errorOf, type FromLeader, type Order, type ToLeader } from './tabs.ts';
 import { positions } from '../store/positions.ts';
@@ -63,7 +63,7 @@ export interface Source {
 /** Before there is a mirror. */
 const NOTHING: Source = { entries: () => [], scan: () => [] };
 
-export class Following implements WritingHost, Heir {
+export class Following implements WritingHost, Successor {
   readonly #tab: string;
   #source: Source = NOTHING;
   readonly #send: (message: ToLeader) => void;

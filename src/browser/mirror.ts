@@ -159,9 +159,9 @@ export const watchedIn = (mirror: Mirror): Watched => ({
   get clock() {
     return mirror.engine.clock;
   },
-  untoldUpTo: (actor) => mirror.engine.untoldUpTo(actor),
-  get hasResidue() {
-    return mirror.engine.hasResidue;
+  unadvertisedUpTo: (actor) => mirror.engine.unadvertisedUpTo(actor),
+  get hasCausalContext() {
+    return mirror.engine.hasCausalContext;
   },
   read: (path) => mirror.engine.read(path),
   rows: (start, end) => mirror.engine.rows(start, end),

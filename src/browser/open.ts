@@ -12,7 +12,7 @@ import { PageNetwork } from './network.ts';
 import { PageStore } from './page-store.ts';
 import type { OpenStore } from './tab-coordinator.ts';
 import type * as Seal from './seal.ts';
-import type { Surroundings } from '../store/platform.ts';
+import type { Platform } from '../store/platform.ts';
 import { dialInTheOpen, dialSocket } from './socket.ts';
 
 const randomBytes = (count: number): Uint8Array => crypto.getRandomValues(new Uint8Array(count));
@@ -33,7 +33,7 @@ export async function open(options: OpenOptions): Promise<Store> {
   const begin: OpenStore = async (kept, { isOpen = false, given = own, ...parts }) => {
     // By now another tab may have been given others, or have chosen other prefixes.
     const current = await configured({ ...options, ...JSON.parse(given), interests: isOpen ? undefined : interests });
-    return Store.begin({ ...surroundingsOf(current), ...parts, storage: kept });
+    return Store.begin({ ...platformOf(current), ...parts, storage: kept });
   };
   const { storage } = config;
   if (storage !== null) return begin(storage === 'memory' ? memoryStorage() : storage, {});
@@ -52,7 +52,7 @@ async function configured(options: OpenOptions): Promise<Configured> {
   return { config: checkOptions(options, seal === null ? null : seal.tokenOf(text)), seal };
 }
 
-function surroundingsOf({ config, seal }: Configured): Omit<Surroundings, 'storage'> {
+function platformOf({ config, seal }: Configured): Omit<Platform, 'storage'> {
   const { token } = config;
   return {
     config,

@@ -39,7 +39,7 @@ export const orderOf = ({ number, what, demand: { operationId } }: Kept): Order 
 });
 
 /** Whoever has another tab do what was not done here. */
-export interface Heir {
+export interface Successor {
   /** In their order. Each gets a write that stands for it. */
   adopt(kept: readonly Kept[]): ReadonlyMap<Kept, Write>;
   /** For a write that is durable, when what it asked for beyond that is not known yet. */
@@ -55,9 +55,9 @@ export class OwnWrites implements WritingHost {
   /** Frames on their way to the disk, each with the last write that it has. */
   readonly #underWay: { readonly frame: number; readonly number: number }[] = [];
   #composing: { readonly edits: Edit[]; write: Write | undefined } | null = null;
-  #end: (heir: ((kept: Kept, write: Write) => Write) | null) => void = () => {};
+  #end: (successor: ((kept: Kept, write: Write) => Write) | null) => void = () => {};
   /** null: the tab is closed, and nobody does what is left. */
-  readonly #heir = new Promise<((kept: Kept, write: Write) => Write) | null>((resolve) => (this.#end = resolve));
+  readonly #successor = new Promise<((kept: Kept, write: Write) => Write) | null>((resolve) => (this.#end = resolve));
 
   /** `demand`: of writes that come with none of their own, as the host knows it, too. */
   constructor(host: WritingHost, demand: Demand, nextNumber: () => number) {
@@ -132,14 +132,14 @@ export class OwnWrites implements WritingHost {
       // The store was taken, and this tab is about to follow.
       write = begun?.() ?? refused(error);
     }
-    write.heir = (error) => this.#inherited(kept, write, error);
+    write.successor = (error) => this.#inherited(kept, write, error);
     return write;
   }
 
   async #inherited(kept: Kept, write: Write, error: HearsayError): Promise<Receipt> {
-    const heirOf = isOfRole(error) ? await this.#heir : null;
-    if (heirOf === null) throw error;
-    return heirOf(kept, write);
+    const successorOf = isOfRole(error) ? await this.#successor : null;
+    if (successorOf === null) throw error;
+    return successorOf(kept, write);
   }
 
   // ---------------------------------------------------------------- what becomes of them
@@ -171,9 +171,9 @@ export class OwnWrites implements WritingHost {
   }
 
   /** Another tab leads: what is not durable is done there. */
-  handOn(heir: Heir): void {
-    const adopted = heir.adopt(this.#kept.splice(0));
-    this.#end((kept, write) => adopted.get(kept) ?? heir.standIn(write.dots, kept.demand));
+  handOn(successor: Successor): void {
+    const adopted = successor.adopt(this.#kept.splice(0));
+    this.#end((kept, write) => adopted.get(kept) ?? successor.standIn(write.dots, kept.demand));
   }
 
   /** The tab is closed. */

@@ -31,14 +31,14 @@ import { notInBrowser } from './config.ts';
 import { until } from './following.ts';
 import { inspectorBy } from './inspector.ts';
 import { PageWatch } from './page-watch.ts';
-import { type OpenStore, Whereabouts } from './tab-coordinator.ts';
+import { type OpenStore, TabCoordinator } from './tab-coordinator.ts';
 
 /** What a store shows to those who use it. */
 type Shown = { readonly [Name in keyof Store]: unknown };
 
 export class PageStore extends Handles<Write> implements Shown {
   readonly #config: Config;
-  readonly #at: Whereabouts;
+  readonly #at: TabCoordinator;
   /** What people say of themselves, for all tabs. */
   readonly #words: BroadcastChannel;
   /** In a page nobody listens. */
@@ -53,7 +53,7 @@ export class PageStore extends Handles<Write> implements Shown {
 
   /** `given`: see `Whereabouts`. Resolves when it can be read and written. Throws what opening a store throws. */
   static async begin(config: Config, openStore: OpenStore, given: string): Promise<PageStore> {
-    const page = new PageStore(config, new Whereabouts(config, openStore, given));
+    const page = new PageStore(config, new TabCoordinator(config, openStore, given));
     try {
       await page.#at.begin();
       // It is one choice for all tabs: the last one counts.
@@ -65,7 +65,7 @@ export class PageStore extends Handles<Write> implements Shown {
     }
   }
 
-  private constructor(config: Config, at: Whereabouts) {
+  private constructor(config: Config, at: TabCoordinator) {
     super(at.host);
     this.#config = config;
     this.#at = at;

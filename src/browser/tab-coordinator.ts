@@ -18,7 +18,7 @@ import type { PresenceWord } from '../protocol/terms.ts';
 import { Emitter } from '../store/emitter.ts';
 import type { Store, StoreEvents, StoreStatus, SyncedOptions } from '../store/store.ts';
 import type { WritingHost } from '../store/store-host.ts';
-import type { Surroundings } from '../store/platform.ts';
+import type { Platform } from '../store/platform.ts';
 import { Watches } from '../store/watches.ts';
 import { Election } from './election.ts';
 import { Following, until } from './following.ts';
@@ -41,8 +41,8 @@ import {
 /** Opens the store itself, over a storage that it takes over. */
 export type OpenStore = (
   storage: Storage,
-  parts: Pick<Surroundings, 'hosted' | 'memory'> &
-    Partial<Pick<Surroundings, 'warn'>> & {
+  parts: Pick<Platform, 'hosted' | 'memory'> &
+    Partial<Pick<Platform, 'warn'>> & {
       /** This page has had it open before, here or in another tab. */
       readonly isOpen?: boolean;
       /** What an app has given last, in whichever tab: see `Whereabouts`. Default: what this one was given. */
@@ -63,7 +63,7 @@ interface Elsewhere {
   readonly watches: Watches;
 }
 
-export class Whereabouts {
+export class TabCoordinator {
   /** What handles write to, wherever the store is. */
   readonly host = new MovingHost();
   readonly emitter = new Emitter<StoreEvents>();
@@ -318,9 +318,9 @@ export class Whereabouts {
     const mirror: Mirror = new Mirror({ name, birth: before?.leading.birth, lost }, (paths) => {
       if (this.#elsewhere?.mirror !== mirror) return;
       following.changed();
-      watches.sealed(paths);
+      watches.batchClosed(paths);
     });
-    const watches = new Watches({ atSeal: (callback) => callback(DURABLE) }, watchedIn(mirror));
+    const watches = new Watches({ atBatchClose: (callback) => callback(DURABLE) }, watchedIn(mirror));
     // Until whoever leads next says how it stands.
     if (before !== null) this.#status = before.store.status();
     this.#here = null;

@@ -133,8 +133,8 @@ const invalid = (option: string, expected: string): HearsayError =>
   new HearsayError('InvalidOption', `the option ${option} must be ${expected}`, { option });
 
 /** ms until the next heartbeat is to be sent. `luck`: 0 <= luck < 1. */
-export const heartbeatDelayMs = ({ heartbeatS, heartbeatJitter }: DetectorOptions, luck: number): number =>
-  1_000 * heartbeatS * (1 + heartbeatJitter * (2 * luck - 1));
+export const heartbeatDelayMs = ({ heartbeatS, heartbeatJitter }: DetectorOptions, randomness: number): number =>
+  1_000 * heartbeatS * (1 + heartbeatJitter * (2 * randomness - 1));
 
 export interface PeerStatus {
   readonly peer: string;
@@ -171,7 +171,7 @@ export interface Grounds {
 }
 
 /** The peer is in another state than the last tick said. */
-export interface Verdict extends PeerStatus {
+export interface LivenessState extends PeerStatus {
   readonly before: PeerState;
 }
 
@@ -331,7 +331,7 @@ export class FailureDetector {
    * Lets time pass, judges, and returns whose state is another than at the last tick. Call at `nextMs` at the latest; earlier
    * and more often is fine. Call it after the messages that lie ready (a timer, then setImmediate), not before.
    */
-  tick({ monoMs, wallMs }: Now): Verdict[] {
+  tick({ monoMs, wallMs }: Now): LivenessState[] {
     this.#advance(monoMs);
     this.#noticeSleep(wallMs);
     if (this.#pausedSinceTickMs >= PAUSE * this.#intervalMs) {
@@ -340,14 +340,14 @@ export class FailureDetector {
     this.#pausedSinceTickMs = 0;
     const mayJudge = this.#nowMs + ROUNDING_MS >= this.#judgeFromMs;
     if (this.#peers.size > 0) this.#dueMs = mayJudge ? this.#nowMs + TICK * this.#intervalMs : this.#judgeFromMs;
-    const verdicts: Verdict[] = [];
+    const liveness: LivenessState[] = [];
     for (const [id, peer] of this.#peers) {
       if (mayJudge) this.#judge(id, peer);
       if (peer.state === peer.told) continue;
-      verdicts.push({ ...this.#statusOf(id, peer, this.#awakeMs), before: peer.told });
+      liveness.push({ ...this.#statusOf(id, peer, this.#awakeMs), before: peer.told });
       peer.told = peer.state;
     }
-    return verdicts;
+    return liveness;
   }
 
   /** The monotonic time at which `tick` has something to do; Infinity while nobody is watched. */

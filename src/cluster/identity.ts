@@ -44,7 +44,7 @@ export interface Run {
 }
 
 /** Who a leaf writes as. */
-export interface Seat {
+export interface WriterId {
   /** 32 hexadecimal digits. */
   readonly node: string;
   readonly actor: Actor;
@@ -343,7 +343,7 @@ export class Identity {
   }
 
   /** As `begin`, of a leaf that was given a seat: it goes on under an actor that has written before, and maybe as another node. */
-  goOn({ node, actor }: Seat, write: (edit: ReturnType<typeof setRegister>) => void, wallMs: number): void {
+  goOn({ node, actor }: WriterId, write: (edit: ReturnType<typeof setRegister>) => void, wallMs: number): void {
     const isOwn = node === this.#node;
     if (!isOwn) {
       this.#node = node;
@@ -390,7 +390,7 @@ export class Identity {
   /** Actors that a counter's mark waits for: it has to be known that they have ended. */
   #namedByMarks(): ReadonlySet<Actor> {
     const named = new Set<Actor>();
-    for (const { actor, n } of this.#engine.ghosts(MARKS_READ)) {
+    for (const { actor, n } of this.#engine.tombstones(MARKS_READ)) {
       const path = this.#engine.pathOf(actor, n);
       const mark =
         path === null

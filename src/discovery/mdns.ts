@@ -238,9 +238,9 @@ class Mdns implements Discovery {
     // Each socket hears this node too.
     if (sighting.node === this.#announcement?.node) return;
     const tag = this.#tag;
-    const verdict = this.#sightings.hear(sighting, tag, this.#timers.now());
-    if (verdict === 'refuse') this.#refused++;
-    if (verdict === 'report') this.#options.events.seen(sighting, sighting.tag === tag);
+    const livenessState = this.#sightings.hear(sighting, tag, this.#timers.now());
+    if (livenessState === 'refuse') this.#refused++;
+    if (livenessState === 'report') this.#options.events.seen(sighting, sighting.tag === tag);
   }
 
   stop(): Promise<void> {

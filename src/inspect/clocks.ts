@@ -19,7 +19,7 @@ export function clockReport(subject: Subject, { after, limit = LIMIT_DEFAULT }: 
     hash: clockHash(engine.clock),
     actors: engine.clock.actorCount,
     events: dotCountOf(engine.clock),
-    residue: dotCountOf(engine.residue),
+    residue: dotCountOf(engine.causalContext),
     items: page.map((actor) => actorReport(subject, actor)),
     next: page.length < actors.length ? formatActor(page.at(-1) as Actor) : null,
   };

@@ -11,11 +11,11 @@ export function contentsOf(
   start: Path,
   end: Path,
   limit: number,
-  damaged?: (path: Path) => void,
+  corrupt?: (path: Path) => void,
 ): Contents {
   let records = 0;
   let bytes = 0;
-  const rows = damaged === undefined ? engine.rows(start, end) : readableRows(engine, { start, end, damaged });
+  const rows = corrupt === undefined ? engine.rows(start, end) : readableRows(engine, { start, end, corrupt });
   for (const [path, row] of rows) {
     if (records === limit) return { records, bytes, isMore: true };
     records++;

@@ -36,7 +36,7 @@ export function differences(
     next: next === null ? null : dotToken(next),
     events: dotCountOf(ahead),
     mayMissDeletes: [...ahead.actors()].some(
-      (actor) => (ahead.firstRun(actor, 0)?.from ?? Number.POSITIVE_INFINITY) <= engine.floors.max(actor),
+      (actor) => (ahead.firstRun(actor, 0)?.from ?? Number.POSITIVE_INFINITY) <= engine.watermarks.max(actor),
     ),
   };
 }

@@ -75,7 +75,7 @@ export function explainRecord(subject: Subject, path: Path, row: Row, budget: Va
   const { entries } = row;
   const value = valueOf(type, entries, nowMs);
   const expires = expiryOf(entries);
-  const residue = engine.residueOf(row, path);
+  const causalContext = engine.causalContextOf(row, path);
   return {
     ...placeOf(path),
     isPresent: value !== undefined,
@@ -85,7 +85,7 @@ export function explainRecord(subject: Subject, path: Path, row: Row, budget: Va
     dots: judge(type, entries, nowMs, (actor) => writerOf(subject, actor)).map((judged) =>
       explainDot(subject, type, judged, budget),
     ),
-    residue: residue === null ? 0 : dotCountOf(residue.minus(engine.clock)),
+    residue: causalContext === null ? 0 : dotCountOf(causalContext.minus(engine.clock)),
     replaced: journal.of(path, REPLACED_MAX).map(({ entry, replacedBy, atMs }) => {
       const { dot, node, name, timeMs } = namedDot(subject, entry);
       const by = replacedBy === null ? null : formatDot(replacedBy.actor, replacedBy.n);
@@ -121,7 +121,7 @@ function explainDot(
     ...(expires !== 0 && { expiresMs: expires }),
     outcome,
     why: isAhead(entry.time, subject.nowMs) ? `${why}; ${aheadText(subject, entry)}` : why,
-    ...whereabouts(subject, entry),
+    ...tabCoordinator(subject, entry),
   };
 }
 
@@ -165,7 +165,7 @@ const seenBy = (subject: Subject, entry: Entry): SeenChain[] =>
   }));
 
 /** On which members a dot is. */
-export function whereabouts(
+export function tabCoordinator(
   { engine, identity, members, told }: Subject,
   { actor, n }: Dot,
 ): Pick<ExplainedDot, 'holders' | 'missing' | 'unknown'> {

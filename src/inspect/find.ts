@@ -20,7 +20,7 @@ import {
   pathOfToken,
   pathToken,
   placeOf,
-  placeOfDamaged,
+  placeOfCorrupt,
   VALUES_BYTES,
   ValueBudget,
 } from './place.ts';
@@ -58,7 +58,7 @@ function* findInRecords(subject: Subject, options: FindOptions): Generator<void,
     last = path;
     scanned++;
     if (row === null) {
-      items.push(damagedAt(path));
+      items.push(corruptAt(path));
       continue;
     }
     bytes += bytesOf(path, row);
@@ -72,12 +72,12 @@ function* findInRecords(subject: Subject, options: FindOptions): Generator<void,
 }
 
 /** Nobody can say whether it is one of those that are sought, and it needs somebody in any case. */
-function damagedAt(path: Path): FoundRecord {
+function corruptAt(path: Path): FoundRecord {
   const told = { bytes: 0, isDamaged: true } as const;
   try {
     return { ...placeOf(path), ...told };
   } catch {
-    return { ...placeOfDamaged(path), ...told };
+    return { ...placeOfCorrupt(path), ...told };
   }
 }
 
@@ -150,7 +150,7 @@ function* findExpiring(subject: Subject, options: FindOptions): Generator<void, 
       if (path.startsWith(SYSTEM) || !path.startsWith(start)) continue;
       scanned++;
       for (const [, row] of rowsOrGaps(engine, path, `${path}\0`)) {
-        if (row === null) items.push({ ...damagedAt(path), expiresMs: expires });
+        if (row === null) items.push({ ...corruptAt(path), expiresMs: expires });
         else if (expiryOf(row.entries) === expires && isPresent(path, row.entries, nowMs))
           items.push({ ...placeOf(path), bytes: bytesOf(path, row), expiresMs: expires });
       }

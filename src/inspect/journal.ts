@@ -218,7 +218,7 @@ function writeItem({ path, entry, replacedBy, atMs, before }: Item): Uint8Array 
   writer.varint(atMs);
   writer.byteStringBlob(replacedBy?.actor ?? '');
   writer.varint(replacedBy?.n ?? 0);
-  writeRow(writer, { entries: [entry], residue: null });
+  writeRow(writer, { entries: [entry], causalContext: null });
   return writer.finish();
 }
 

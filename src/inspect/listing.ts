@@ -35,7 +35,7 @@ import type {
   WholeOptions,
 } from './reports.ts';
 import { contentsOf } from './contents.ts';
-import { LIMIT_DEFAULT, nameOfDamaged, prefixOf } from './place.ts';
+import { LIMIT_DEFAULT, nameOfCorrupt, prefixOf } from './place.ts';
 import { readableRows } from './readable.ts';
 import { valueOf } from './reading.ts';
 import { soundRows } from './sound.ts';
@@ -72,7 +72,7 @@ class Cursor {
   #end: Path;
   readonly #reverse: boolean;
   /** Told of records that the disk has damaged, which are passed over; undefined: they throw. */
-  readonly #damaged: ((path: Path) => void) | undefined;
+  readonly #corrupt: ((path: Path) => void) | undefined;
   #rows!: Iterator<readonly [Path, Row]>;
   #sinceTurn = 0;
   #bytesSinceTurn = 0;
@@ -83,10 +83,10 @@ class Cursor {
   bytes = 0;
   bytesPassed = 0;
 
-  constructor({ engine, seen }: Readable, start: Path, end: Path, reverse = false, damaged?: (path: Path) => void) {
+  constructor({ engine, seen }: Readable, start: Path, end: Path, reverse = false, corrupt?: (path: Path) => void) {
     this.#engine = engine;
     this.#seen = seen;
-    this.#damaged = damaged;
+    this.#corrupt = corrupt;
     this.#start = start;
     this.#end = end;
     this.#reverse = reverse;
@@ -94,11 +94,11 @@ class Cursor {
   }
 
   #begin(): boolean {
-    const [start, end, reverse, damaged] = [this.#start, this.#end, this.#reverse, this.#damaged];
+    const [start, end, reverse, corrupt] = [this.#start, this.#end, this.#reverse, this.#corrupt];
     const rows =
-      damaged === undefined
+      corrupt === undefined
         ? soundRows(this.#engine, start, end, reverse)
-        : readableRows(this.#engine, { start, end, reverse, damaged });
+        : readableRows(this.#engine, { start, end, reverse, corrupt });
     this.#rows = rows[Symbol.iterator]();
     return this.next();
   }
@@ -223,8 +223,8 @@ export function* listThings(subject: Subject, options: ListOptions): Turns<Thing
   const { prefix = '', after, limit = LIMIT_DEFAULT, reverse = false, hasValues = false, hasSizes = false } = options;
   const level = levelOf(options);
   const whole = level === '' ? keysPrefix(prefix) : level;
-  const damaged = new Set<Path>();
-  const note = (path: Path): void => void damaged.add(path.slice(0, endOfName(path, level.length) + 1));
+  const corrupt = new Set<Path>();
+  const note = (path: Path): void => void corrupt.add(path.slice(0, endOfName(path, level.length) + 1));
   const cursor = new Cursor(
     subject,
     ...rangeOf(whole, after === undefined ? after : fieldPrefix(level, after), reverse),
@@ -243,7 +243,7 @@ export function* listThings(subject: Subject, options: ListOptions): Turns<Thing
       continue;
     }
     if (count === limit || bytes > PAGE_BYTES || records > PAGE_RECORDS)
-      return { items: withDamaged(items, damagedThings(damaged, level, last, reverse)), next: last };
+      return { items: withCorrupt(items, corruptThings(corrupt, level, last, reverse)), next: last };
     const place = cursor.path.slice(0, endOfName(cursor.path, level.length));
     const name = nameAt(place, level.length);
     // Types and elements come in their order, also where the names do not.
@@ -259,17 +259,17 @@ export function* listThings(subject: Subject, options: ListOptions): Turns<Thing
     last = name;
     count++;
   }
-  return { items: withDamaged(items, damagedThings(damaged, level, null, reverse)), next: null };
+  return { items: withCorrupt(items, corruptThings(corrupt, level, null, reverse)), next: null };
 }
 
 /** Those behind the others. What could be read of one is none of its value, and of no use to anybody. */
-function withDamaged(items: readonly ListedThing[], damaged: Iterable<ListedThing>): ListedThing[] {
-  const named = new Map(Array.from(damaged, (thing) => [thing.type + thing.name, thing]));
+function withCorrupt(items: readonly ListedThing[], corrupt: Iterable<ListedThing>): ListedThing[] {
+  const named = new Map(Array.from(corrupt, (thing) => [thing.type + thing.name, thing]));
   return [...items.filter(({ type, name }) => !named.has(type + name)), ...named.values()];
 }
 
 /** Those up to the last item of the page: the others come again with the next. */
-function* damagedThings(
+function* corruptThings(
   things: ReadonlySet<Path>,
   level: Path,
   last: string | null,
@@ -279,12 +279,12 @@ function* damagedThings(
   for (const thing of things) {
     const isBefore = bound === null || (reverse ? thing >= bound : thing < endOfPrefix(bound));
     if (!isBefore) continue;
-    yield { name: nameOfDamaged(thing, level.length), type: typeOfDamaged(thing), isDamaged: true };
+    yield { name: nameOfCorrupt(thing, level.length), type: typeOfCorrupt(thing), isDamaged: true };
   }
 }
 
 /** Where that is damaged as well: a register, as most are. */
-function typeOfDamaged(thing: Path): TypeName {
+function typeOfCorrupt(thing: Path): TypeName {
   try {
     return typeNameOf(thing.charCodeAt(thing.length - 1));
   } catch {
@@ -292,8 +292,8 @@ function typeOfDamaged(thing: Path): TypeName {
   }
 }
 
-const sizeOf = (engine: Engine, thing: Path, damaged: (path: Path) => void): ReturnType<typeof contentsOf> =>
-  contentsOf(engine, thing, endOfPrefix(thing), COUNTED_MAX, damaged);
+const sizeOf = (engine: Engine, thing: Path, corrupt: (path: Path) => void): ReturnType<typeof contentsOf> =>
+  contentsOf(engine, thing, endOfPrefix(thing), COUNTED_MAX, corrupt);
 
 /** A page of a set. */
 export function* listElements(

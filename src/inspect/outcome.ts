@@ -43,11 +43,11 @@ export function judge(
   nowMs: number,
   nameOf: (actor: Actor) => string,
 ): Judged[] {
-  const ghosts = ofKind(entries, 'ghost').map((entry) => judgeGhost(entry, entries, nameOf));
+  const tombstones = ofKind(entries, 'ghost').map((entry) => judgeTombstone(entry, entries, nameOf));
   const live = isExpired(entries, nowMs)
     ? ofKind(entries, 'live').map((entry) => judgeExpired(entry, entries, nowMs))
     : judgeLive(type, entries, nowMs);
-  return [...live, ...ghosts];
+  return [...live, ...tombstones];
 }
 
 function judgeLive(type: ParsedPath['type'], entries: readonly Entry[], nowMs: number): Judged[] {
@@ -61,7 +61,7 @@ function judgeExpired(entry: Entry, entries: readonly Entry[], nowMs: number): J
   return { entry, outcome: 'expired', why: `its time to live ended ${ago} ago: no read shows it any more` };
 }
 
-function judgeGhost(entry: Entry, entries: readonly Entry[], nameOf: (actor: Actor) => string): Judged {
+function judgeTombstone(entry: Entry, entries: readonly Entry[], nameOf: (actor: Actor) => string): Judged {
   const writer = nameOf(entry.actor);
   const isSurvived = entries.some(({ kind }) => kind === 'live');
   const why =
@@ -153,8 +153,9 @@ function judgeCounter(entries: readonly Entry[]): Judged[] {
     else chain.dots.push(entry);
   }
   // One mark may name thousands of chains: each is held against its own part alone.
-  for (const ghost of ofKind(entries, 'ghost')) {
-    for (const { chain, body } of partsOfMark(ghost.body)) chains.get(keyOf(chain))?.marks.push({ ...ghost, body });
+  for (const tombstone of ofKind(entries, 'ghost')) {
+    for (const { chain, body } of partsOfMark(tombstone.body))
+      chains.get(keyOf(chain))?.marks.push({ ...tombstone, body });
   }
   return [...chains.values()].flatMap(({ dots, marks }) => {
     // The totals of a chain only grow: the latest of its dots has the greatest.

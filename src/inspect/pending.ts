@@ -16,31 +16,31 @@ const COUNT_MAX = 1_000;
 /** Throws `InvalidCursor`, `RecordDamaged`. */
 export function pending(subject: Subject, { after, limit = LIMIT_DEFAULT }: PageOptions = {}): PendingDeletes {
   const { engine } = subject;
-  const ghosts = engine.ghosts(limit, after === undefined ? undefined : dotOfToken(after));
-  const count = engine.ghosts(COUNT_MAX + 1).length;
-  const last = ghosts.at(-1);
+  const tombstones = engine.tombstones(limit, after === undefined ? undefined : dotOfToken(after));
+  const count = engine.tombstones(COUNT_MAX + 1).length;
+  const last = tombstones.at(-1);
   return {
-    items: ghosts.map((ghost) => explainGhost(subject, ghost)).filter((item) => item !== null),
-    next: last !== undefined && ghosts.length === limit ? dotToken(last) : null,
+    items: tombstones.map((tombstone) => explainTombstone(subject, tombstone)).filter((item) => item !== null),
+    next: last !== undefined && tombstones.length === limit ? dotToken(last) : null,
     count: Math.min(count, COUNT_MAX),
     isMore: count > COUNT_MAX,
   };
 }
 
 /** null: it has gone meanwhile. */
-function explainGhost(subject: Subject, ghost: Dot): PendingDelete | null {
+function explainTombstone(subject: Subject, tombstone: Dot): PendingDelete | null {
   const { engine, told } = subject;
-  const path = engine.pathOf(ghost.actor, ghost.n);
+  const path = engine.pathOf(tombstone.actor, tombstone.n);
   if (path === null) return null;
   const row = engine.read(path);
-  const entry = row.entries.find(({ actor, n }) => actor === ghost.actor && n === ghost.n);
+  const entry = row.entries.find(({ actor, n }) => actor === tombstone.actor && n === tombstone.n);
   if (entry === undefined) return null;
   return {
     ...placeOf(path),
     ...namedDot(subject, entry),
     kind: entry.body.length > 0 ? 'reset' : 'delete',
-    waitsFor: told === null ? null : told.waitsOf(ghost).map((wait) => explainWait(subject, wait)),
-    hasResidue: engine.residueOf(row, path) !== null,
+    waitsFor: told === null ? null : told.waitsOf(tombstone).map((wait) => explainWait(subject, wait)),
+    hasResidue: engine.causalContextOf(row, path) !== null,
   };
 }
 

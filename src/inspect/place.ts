@@ -33,8 +33,8 @@ export function placeOf(path: Path): RecordPlace {
 }
 
 /** Of a record whose name the disk has damaged: what can be read of it. */
-export function placeOfDamaged(path: Path): { readonly key: string; readonly type: ParsedPath['type'] } {
-  const key = nameOfDamaged(path);
+export function placeOfCorrupt(path: Path): { readonly key: string; readonly type: ParsedPath['type'] } {
+  const key = nameOfCorrupt(path);
   try {
     return { key, type: typeOf(path) };
   } catch {
@@ -43,7 +43,7 @@ export function placeOfDamaged(path: Path): { readonly key: string; readonly typ
 }
 
 /** The name that begins at `at`, of a record that the disk has damaged: what is no text in it is shown as such. */
-export function nameOfDamaged(path: Path, at = 0): string {
+export function nameOfCorrupt(path: Path, at = 0): string {
   try {
     return nameAt(path, at);
   } catch {

@@ -4,7 +4,7 @@
  * the first of them.
  */
 import { DotIndex } from '../../crdts/dot-index.ts';
-import { type Engine, isDamage } from '../../crdts/engine.ts';
+import { type Engine, isCorruptionError } from '../../crdts/engine.ts';
 import { HearsayError } from '../../crdts/error.ts';
 import type { Path } from '../../crdts/path.ts';
 import type { Row } from '../../crdts/record.ts';
@@ -16,16 +16,16 @@ export interface ReadableRange {
   readonly end: Path;
   readonly reverse?: boolean | undefined;
   /** Told of each record that cannot be read, in its place. */
-  readonly damaged: (path: Path) => void;
+  readonly corrupt: (path: Path) => void;
 }
 
 /** As `engine.rows`. */
 export function* readableRows(
   engine: Engine,
-  { start, end, reverse, damaged }: ReadableRange,
+  { start, end, reverse, corrupt }: ReadableRange,
 ): Generator<readonly [Path, Row]> {
   for (const [path, row] of rowsOrGaps(engine, start, end, reverse)) {
-    if (row === null) damaged(path);
+    if (row === null) corrupt(path);
     else yield [path, row];
   }
 }
@@ -72,7 +72,7 @@ const PREFIX_CHARS = 3;
 
 function gapOf(error: unknown, from: Path, to: Path): Gap {
   const { facts } = error as HearsayError;
-  if (isDamage(error)) {
+  if (isCorruptionError(error)) {
     const path = facts['path'] as Path;
     return { start: path, end: `${path}\0`, paths: [path] };
   }
@@ -89,7 +89,7 @@ function gapOf(error: unknown, from: Path, to: Path): Gap {
 function pathsIn({ store, shard }: Engine, { start, end }: Gap): Path[] {
   const readable: OrderedStore = {
     get: (key) => store.get(key),
-    range: (from, to, options) => behindDamage(store, from, to, options),
+    range: (from, to, options) => behindCorruption(store, from, to, options),
     put: (key, value) => store.put(key, value),
     delete: (key) => store.delete(key),
   };
@@ -100,7 +100,7 @@ function pathsIn({ store, shard }: Engine, { start, end }: Gap): Path[] {
 }
 
 /** As `store.range`, without what is on damaged pages. */
-export function* behindDamage(
+export function* behindCorruption(
   store: OrderedStore,
   start: Key,
   end: Key,

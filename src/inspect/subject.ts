@@ -36,7 +36,7 @@ export interface Told {
   /** The last clock of another member that is known; undefined: it was not met in this run. */
   clockOf(node: string): PeerClock | undefined;
   /** What a ghost is kept for. */
-  waitsOf(ghost: Dot): readonly Wait[];
+  waitsOf(tombstone: Dot): readonly Wait[];
   /** How another member looks from here. */
   reportOf(node: string): PeerReport | null;
 }

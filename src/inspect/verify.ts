@@ -16,7 +16,7 @@
  * from one copy which record it is (a repair can, with a peer's: src/repair/record-repair.ts). Dots that are in the clock and held nowhere were replaced or forgotten, as far as a single
  * replica can tell; where their record has vanished with its index entries, the fingerprint shows it too.
  */
-import { damageOf } from './corruption.ts';
+import { corruptionOf } from './corruption.ts';
 import { hex } from '../protocol/terms.ts';
 import { fromByteString } from '../../crdts/bytes.ts';
 import type { Clock } from '../../crdts/clock.ts';
@@ -144,7 +144,7 @@ class Verification {
   readonly #counts: Partial<Record<Wrong, number>> = {};
   #findingCount = 0;
   /** All that residue is known of, and the clock. */
-  readonly #residue: Clock;
+  readonly #causalContext: Clock;
   /** Numbers of shared residue that was found to lie within it. */
   readonly #accounted = new Set<number>();
   /** What the indexes hold for the records, where all is well. */
@@ -152,7 +152,7 @@ class Verification {
   #records = 0;
   #bytes = 0;
   #dots = 0;
-  #ghosts = 0;
+  #tombstones = 0;
   #entries = 0;
 
   constructor(store: Verifiable, engine: Engine, hash: (bytes: Uint8Array) => Uint8Array) {
@@ -160,8 +160,8 @@ class Verification {
     this.#engine = engine;
     this.#space = (letter) => letter + String.fromCharCode(engine.shard >> 8, engine.shard & 0xff);
     this.#sum = new Fingerprint(hash);
-    this.#residue = engine.residue;
-    this.#residue.addAll(engine.clock);
+    this.#causalContext = engine.causalContext;
+    this.#causalContext.addAll(engine.clock);
   }
 
   *run(): Generator<VerifyProgress, Verified> {
@@ -178,7 +178,7 @@ class Verification {
     return {
       records: this.#records,
       dots: this.#dots,
-      ghosts: this.#ghosts,
+      ghosts: this.#tombstones,
       bytes: this.#bytes,
       fingerprint: this.#sum.bytes(),
       storedFingerprint: stored,
@@ -198,14 +198,14 @@ class Verification {
     yield* this.#readIndex(
       () => this.#keysOf('g'),
       this.#expected.ghosts,
-      (key) => this.#checkGhost(key),
+      (key) => this.#checkTombstone(key),
     );
     yield* this.#readIndex(
       () => this.#keysOf('x'),
       this.#expected.expiries,
       (key) => this.#checkExpiry(key),
     );
-    this.#checkFloors();
+    this.#checkWatermarks();
     yield* this.#findUnknown();
     const stored = this.#store.get(this.#space('k')) ?? null;
     if (!this.#sum.equals(stored ?? new Uint8Array(16))) this.#found('fingerprint-differs', null);
@@ -234,22 +234,23 @@ class Verification {
   }
 
   #checkRecord(path: Path, row: Row | null): void {
-    const damage = damageOf(this.#engine, path, row);
-    if (damage !== null) this.#found(damage, path);
+    const corruption = corruptionOf(this.#engine, path, row);
+    if (corruption !== null) this.#found(corruption, path);
     if (row === null) return;
     this.#sum.addRow(path, row);
     this.#bytes += path.length;
-    if (damage !== 'dot-twice') for (const entry of row.entries) this.#checkEntry(path, entry);
+    if (corruption !== 'dot-twice') for (const entry of row.entries) this.#checkEntry(path, entry);
     const expires = expiryOf(row.entries);
     if (expires !== 0)
       this.#expect('expiries', this.#space('x') + keyOfNumber(expires) + path, 'expiry-unindexed', path);
-    if (row.residue === null) return;
+    if (row.causalContext === null) return;
     if (row.entries.length === 0 && this.#store.get(this.#space('e') + path) === undefined)
       this.#found('empty-unindexed', path);
-    if (typeof row.residue === 'number' && this.#accounted.has(row.residue)) return;
-    const residue = this.#engine.ownResidueOf(row);
-    if (residue !== null && !this.#residue.contains(residue)) this.#found('residue-unaccounted', path);
-    else if (typeof row.residue === 'number') this.#accounted.add(row.residue);
+    if (typeof row.causalContext === 'number' && this.#accounted.has(row.causalContext)) return;
+    const causalContext = this.#engine.ownCausalContextOf(row);
+    if (causalContext !== null && !this.#causalContext.contains(causalContext))
+      this.#found('residue-unaccounted', path);
+    else if (typeof row.causalContext === 'number') this.#accounted.add(row.causalContext);
   }
 
   #checkEntry(path: Path, entry: Entry): void {
@@ -262,7 +263,7 @@ class Verification {
     if (isIndexed && !isSeen) this.#found('dot-unseen', path, { actor, n });
     if (isSeen && !isIndexed) this.#found('dot-unindexed', path, { actor, n });
     if (kind !== 'ghost') return;
-    this.#ghosts++;
+    this.#tombstones++;
     this.#expect('ghosts', this.#space('g') + keyOfDot(actor, n), 'ghost-unindexed', path, { actor, n });
   }
 
@@ -308,7 +309,7 @@ class Verification {
     if (row !== null && entryOf(row, dot) === undefined) this.#found('record-missing', path, dot);
   }
 
-  #checkGhost(key: Key): void {
+  #checkTombstone(key: Key): void {
     const dot = dotOfKey(key);
     const path = this.#engine.pathOf(dot.actor, dot.n);
     const row = path === null ? undefined : this.#engine.storedRow(path);
@@ -325,11 +326,12 @@ class Verification {
 
   // ---------------------------------------------------------------- the rest
 
-  #checkFloors(): void {
-    const { floors } = this.#engine;
-    for (const actor of floors.actors()) {
-      const [first, ...others] = floors.intervalsOf(actor);
-      if (first?.from !== 1 || others.length > 0) this.#found('floor-broken', null, { actor, n: floors.max(actor) });
+  #checkWatermarks(): void {
+    const { watermarks } = this.#engine;
+    for (const actor of watermarks.actors()) {
+      const [first, ...others] = watermarks.intervalsOf(actor);
+      if (first?.from !== 1 || others.length > 0)
+        this.#found('floor-broken', null, { actor, n: watermarks.max(actor) });
     }
   }
 

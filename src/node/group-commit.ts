@@ -18,10 +18,10 @@ import type { Storage } from '../storage/contract.ts';
 import { soon } from '../system/timers.ts';
 import type { Now } from '../protocol/terms.ts';
 import type { ReplicaCore } from '../replica/contract.ts';
-import { COMMITS_MAX, SEAL_EARLY_MS_MIN, SLOW_DISK_RATIO } from './limits.ts';
+import { COMMITS_MAX, BATCH_CLOSE_EARLY_MS_MIN, SLOW_DISK_RATIO } from './limits.ts';
 
 export interface Follower {
-  sealed(): void;
+  batchClosed(): void;
   settled(error?: HearsayError): void;
 }
 
@@ -83,8 +83,8 @@ export class Commit {
   }
 
   /** It is closed, and on its way. */
-  sealed(): void {
-    for (const follower of this.#followers ?? []) follower.sealed();
+  batchClosed(): void {
+    for (const follower of this.#followers ?? []) follower.batchClosed();
   }
 
   succeed(): void {
@@ -114,7 +114,7 @@ export interface GroupCommitParts {
   /** Called last before each commit: what it puts into the storage is part of that commit. */
   readonly committing: () => void;
   /** As `NodeEvents.sealed`. */
-  readonly sealed: (changed: readonly Path[] | null) => void;
+  readonly batchClosed: (changed: readonly Path[] | null) => void;
   /** The disk has failed: `fail` is to follow. */
   readonly failed: (cause: unknown) => void;
 }
@@ -127,7 +127,7 @@ export class GroupCommit {
   /** The oldest first. */
   readonly #underWay: Commit[] = [];
   #isScheduled = false;
-  #sealWaiters: ((commit: Commit) => void)[] = [];
+  #batchCloseWaiters: ((commit: Commit) => void)[] = [];
   /** Who waits for `read`. */
   readonly #readers = new Set<(error: Error) => void>();
 
@@ -153,15 +153,15 @@ export class GroupCommit {
 
   /** What makes durable all that can be read now. */
   get current(): Commit {
-    return this.#replica.isDirty ? this.#open : this.#lastSealed;
+    return this.#replica.isDirty ? this.#open : this.#lastBatchClosed;
   }
 
-  get #lastSealed(): Commit {
+  get #lastBatchClosed(): Commit {
     return this.#underWay.at(-1) ?? DURABLE;
   }
 
   get #hasWork(): boolean {
-    return this.#replica.isDirty || this.#hasWrites || this.#sealWaiters.length > 0;
+    return this.#replica.isDirty || this.#hasWrites || this.#batchCloseWaiters.length > 0;
   }
 
   /** Before a write: the open commit is for somebody, even if nothing comes of it. */
@@ -178,7 +178,7 @@ export class GroupCommit {
     if (this.#underWay.length > 0) return;
     // Putting it together has taken as long as the last commit did. A slow disk still gets few large ones.
     const openMs = nowMs - this.#openedMs;
-    if (openMs >= this.#commitMs && openMs >= SEAL_EARLY_MS_MIN) this.#parts.run(() => this.#seal());
+    if (openMs >= this.#commitMs && openMs >= BATCH_CLOSE_EARLY_MS_MIN) this.#parts.run(() => this.#closeBatch());
   }
 
   /** Undefined when all is durable; else resolves once all that was written up to now is. */
@@ -189,9 +189,9 @@ export class GroupCommit {
   }
 
   /** Calls back when all that can be read is sealed, at once if it is, with the commit that makes it durable. */
-  atSeal(callback: (commit: Commit) => void): void {
-    if (!this.#replica.isDirty && !this.#hasWrites) return this.#parts.run(() => callback(this.#lastSealed));
-    this.#sealWaiters.push(callback);
+  atBatchClose(callback: (commit: Commit) => void): void {
+    if (!this.#replica.isDirty && !this.#hasWrites) return this.#parts.run(() => callback(this.#lastBatchClosed));
+    this.#batchCloseWaiters.push(callback);
     this.schedule();
   }
 
@@ -199,7 +199,7 @@ export class GroupCommit {
   read<Value>(read: () => Value): Promise<Value> {
     return new Promise((resolve, reject) => {
       this.#readers.add(reject);
-      this.atSeal((commit) => {
+      this.atBatchClose((commit) => {
         this.#readers.delete(reject);
         let value: Value;
         try {
@@ -220,7 +220,7 @@ export class GroupCommit {
     this.#isScheduled = true;
     soon(() => {
       this.#isScheduled = false;
-      if (this.#isDue) this.#parts.run(() => this.#seal());
+      if (this.#isDue) this.#parts.run(() => this.#closeBatch());
     });
   }
 
@@ -233,40 +233,40 @@ export class GroupCommit {
    * waiting for a sync, one at a time is faster.
    */
   get #underWayMax(): number {
-    const isSlowDisk = this.#commitMs >= SEAL_EARLY_MS_MIN && this.#commitMs > SLOW_DISK_RATIO * this.#writingMs;
+    const isSlowDisk = this.#commitMs >= BATCH_CLOSE_EARLY_MS_MIN && this.#commitMs > SLOW_DISK_RATIO * this.#writingMs;
     return isSlowDisk ? 1 : COMMITS_MAX;
   }
 
   /** Hands the open commit to the disk, and opens the next one. */
-  #seal(): void {
-    const { storage, now, committing, sealed, failed } = this.#parts;
+  #closeBatch(): void {
+    const { storage, now, committing, batchClosed, failed } = this.#parts;
     const commit = this.#open;
-    commit.sealed();
+    commit.batchClosed();
     const openedMs = this.#openedMs;
-    const sealedMs = performance.now();
+    const batchClosedMs = performance.now();
     const writingMs = this.#openWritingMs;
     this.#openWritingMs = 0;
-    const batch = this.#replica.isDirty ? this.#replica.seal(now()) : undefined;
+    const batch = this.#replica.isDirty ? this.#replica.closeBatch(now()) : undefined;
     committing();
     storage.commit().then(() => {
-      this.#measure(commit, openedMs, sealedMs, writingMs);
+      this.#measure(commit, openedMs, batchClosedMs, writingMs);
       this.#durable(commit, batch);
     }, failed);
     this.#underWay.push(commit);
     this.#open = new Commit();
     this.#hasWrites = false;
-    if (batch !== undefined) sealed(this.#replica.takeChanged());
-    for (const callback of this.#sealWaiters.splice(0)) callback(commit);
+    if (batch !== undefined) batchClosed(this.#replica.takeChanged());
+    for (const callback of this.#batchCloseWaiters.splice(0)) callback(commit);
   }
 
-  #measure({ writeCount }: Commit, openedMs: number, sealedMs: number, writingMs: number): void {
+  #measure({ writeCount }: Commit, openedMs: number, batchClosedMs: number, writingMs: number): void {
     const { meter } = this.#parts;
     const nowMs = performance.now();
-    meter.commits.observe((nowMs - sealedMs) / 1_000);
+    meter.commits.observe((nowMs - batchClosedMs) / 1_000);
     if (writeCount > 0) meter.durable.observe((nowMs - openedMs) / 1_000, writeCount);
     this.#writingMs = writingMs;
     // Of two that were under way at once, the second begins when the first has ended.
-    this.#commitMs = nowMs - Math.max(sealedMs, this.#durableMs);
+    this.#commitMs = nowMs - Math.max(batchClosedMs, this.#durableMs);
     this.#durableMs = nowMs;
   }
 
@@ -289,7 +289,7 @@ export class GroupCommit {
       unawaitedCount += commit.unawaitedCount;
       commit.fail(error);
     }
-    this.#sealWaiters = [];
+    this.#batchCloseWaiters = [];
     this.rejectReaders(error);
     return unawaitedCount;
   }

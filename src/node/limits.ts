@@ -19,7 +19,7 @@ export const COMMITS_MAX = 2;
  * ms that a batch is put together at least before it goes to an idle disk in the middle of a turn. To commit costs some
  * 0.1 ms however little it is; beyond this that no longer matters.
  */
-export const SEAL_EARLY_MS_MIN = 1;
+export const BATCH_CLOSE_EARLY_MS_MIN = 1;
 
 /**
  * A commit that takes more than so many times what its writes took was mostly waiting. To write the pages of a record takes

@@ -42,13 +42,13 @@ import type { Removals } from '../replica/removals.ts';
 
 export interface NodeEvents {
   /** A batch was sealed, and these paths have changed in it; null: too many to note. The clock contains it, and nothing later. */
-  readonly sealed: (changed: readonly Path[] | null) => void;
+  readonly batchClosed: (changed: readonly Path[] | null) => void;
   /** Something was sent, received or made durable; at most once in a turn of the event loop. */
   readonly moved: () => void;
   /** The table of members has changed. */
   readonly members?: (() => void) | undefined;
   /** The failure detector has changed its mind about a member. */
-  readonly verdict?: ((node: string, state: PeerState) => void) | undefined;
+  readonly livenessState?: ((node: string, state: PeerState) => void) | undefined;
   /** Somebody elsewhere says something of himself. */
   readonly presence?: ((word: PresenceWord) => void) | undefined;
   /** The storage has failed, or the replica has; once. `lostCount` writes were pending and nobody awaits them. */
@@ -136,7 +136,7 @@ export class Node {
       now,
       run: (action) => this.#run(action),
       committing: () => this.#unsent?.save(),
-      sealed: (changed) => events.sealed(changed),
+      batchClosed: (changed) => events.batchClosed(changed),
       failed: (cause) => this.#fail(cause),
     });
     this.quorum = new Quorum({
@@ -273,8 +273,8 @@ export class Node {
    * Calls back at a moment when everything that can be read is sealed, at once if it is, with the commit that makes it
    * durable. Never, once the node has failed or closed.
    */
-  atSeal(callback: (commit: Commit) => void): void {
-    if (this.#state !== 'failed' && this.#state !== 'closed') this.#commits.atSeal(callback);
+  atBatchClose(callback: (commit: Commit) => void): void {
+    if (this.#state !== 'failed' && this.#state !== 'closed') this.#commits.atBatchClose(callback);
   }
 
   // ---------------------------------------------------------------- what is here, and elsewhere
@@ -291,14 +291,14 @@ export class Node {
 
   /** What is seen here, durable; see `ReplicaCore.seenHere`. */
   seenHere(): Promise<Clock> {
-    return this.sealed(() => this.#replica.seenHere());
+    return this.batchClosed(() => this.#replica.seenHere());
   }
 
   /**
    * What `read` gives at a moment when everything that can be read is sealed; resolves once that is durable, so that nobody
    * is told of what may be lost. Rejects with what `read` throws, and when the node ends.
    */
-  sealed<Value>(read: () => Value): Promise<Value> {
+  batchClosed<Value>(read: () => Value): Promise<Value> {
     if (this.#failure !== undefined) return Promise.reject(this.#failure);
     if (this.#state === 'closed') return Promise.reject(closedError());
     return this.#commits.read(read);
@@ -501,7 +501,7 @@ export class Node {
       case 'presence':
         return this.#events.presence?.(effect.word);
       case 'verdict':
-        return this.#events.verdict?.(effect.node, effect.state);
+        return this.#events.livenessState?.(effect.node, effect.state);
       case 'left':
         return this.#leaving.resolve('leave');
       case 'log':

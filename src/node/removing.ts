@@ -49,7 +49,7 @@ export class RemovalWaiters {
     const waiter = this.#waiters.get(removal);
     this.#waiters.delete(removal);
     if (waiter === undefined) return;
-    if (damagedCount > 0) return fail(waiter, damaged(damagedCount));
+    if (damagedCount > 0) return fail(waiter, corrupt(damagedCount));
     waiter.write.settle(commit, events);
     waiter.resolve(events);
   }
@@ -77,7 +77,7 @@ function fail({ write, reject }: Waiter, error: HearsayError): void {
   reject(error);
 }
 
-const damaged = (count: number): HearsayError =>
+const corrupt = (count: number): HearsayError =>
   new HearsayError(
     'RecordDamaged',
     `${count} records could not be removed, since the disk has damaged them: try again once a peer was connected`,

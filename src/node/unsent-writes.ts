@@ -11,7 +11,7 @@
 import { Reader, Writer } from '../../crdts/bytes.ts';
 import { Clock, dotCountOf } from '../../crdts/clock.ts';
 import type { Actor, Dot } from '../../crdts/dot.ts';
-import { type Engine, isDamage } from '../../crdts/engine.ts';
+import { type Engine, isCorruptionError } from '../../crdts/engine.ts';
 import { SYSTEM } from '../../crdts/path.ts';
 
 /** In the key space of a leaf's own state (sync/key-spaces.ts). Versions that do not know this key ignore it. */
@@ -97,7 +97,7 @@ export class UnsentWrites {
         for (const { actor, n, path } of this.#engine.walk(own, WALK_DOTS))
           if (!path.startsWith(SYSTEM)) found.add(actor, n);
     } catch (error) {
-      if (!isDamage(error)) throw error;
+      if (!isCorruptionError(error)) throw error;
       found.addAll(own);
     }
     return found;

@@ -63,7 +63,7 @@ export class Write implements PromiseLike<Receipt> {
   /** Of what goes on for longer: resolves once it is as durable as any other write, and so goes on whatever happens. */
   noted?: (() => Promise<void>) | undefined;
   /** Of a page: who tells what became of it, when this store could not. Rejects with the error when nobody can. */
-  heir?: ((error: HearsayError) => Promise<Receipt>) | undefined;
+  successor?: ((error: HearsayError) => Promise<Receipt>) | undefined;
   readonly #replicate: Replicate;
   #replication: Promise<Replication> | undefined;
 
@@ -120,8 +120,9 @@ export class Write implements PromiseLike<Receipt> {
       return onDurable ? onDurable(receipt) : (receipt as unknown as Kept);
     };
     const { promise } = this.#commit;
-    const { heir } = this;
-    const fail = heir === undefined ? onFailed : (error: HearsayError) => heir(error).then(onDurable, onFailed);
+    const { successor } = this;
+    const fail =
+      successor === undefined ? onFailed : (error: HearsayError) => successor(error).then(onDurable, onFailed);
     const replication = this.#replication;
     if (replication === undefined) return promise.then(receive, fail);
     return promise.then(() => replication).then(receive, fail) as Promise<Kept | Lost>;

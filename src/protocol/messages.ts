@@ -248,7 +248,7 @@ export interface Presence extends PresenceWord {
  * Who a leaf writes as. Of a member: it may go on as this one, once it has all that the member had. Of a leaf: so it does; or, without an
  * actor, it asks for one.
  */
-export interface Seat {
+export interface WriterId {
   readonly type: 'seat';
   readonly shard: number;
   readonly node: Uint8Array;
@@ -256,7 +256,7 @@ export interface Seat {
 }
 
 /** The leaf writes no more as this one until it is given that seat again; `isFree`: nor will it ever ask for it. */
-export interface SeatLeft {
+export interface WriterIdLeft {
   readonly type: 'seat-left';
   readonly shard: number;
   readonly node: Uint8Array;
@@ -322,8 +322,8 @@ export type Message =
   | AliveRange
   | Trace
   | Presence
-  | Seat
-  | SeatLeft
+  | WriterId
+  | WriterIdLeft
   | Linked
   | Beat
   | Part

@@ -67,20 +67,20 @@ const tried = (openings: number, nowMs: number): { isAdmitted: boolean; breaker:
 export const succeeded = (_before: Breaker): Breaker => CLOSED;
 
 /** No answer: a timeout, or the link ended. `luck`: 0 <= luck < 1. */
-export function failed(before: Breaker, nowMs: number, luck: number): Breaker {
+export function failed(before: Breaker, nowMs: number, randomness: number): Breaker {
   switch (before.state) {
     case 'closed':
       return before.failures + 1 < BREAKER_FAILURES
         ? { state: 'closed', failures: before.failures + 1 }
-        : opened(1, nowMs, luck);
+        : opened(1, nowMs, randomness);
     case 'open':
       return before;
     case 'half-open':
-      return opened(before.openings + 1, nowMs, luck);
+      return opened(before.openings + 1, nowMs, randomness);
   }
 }
 
-function opened(openings: number, nowMs: number, luck: number): Breaker {
+function opened(openings: number, nowMs: number, randomness: number): Breaker {
   const ceilingMs = Math.min(BREAKER_PAUSE_MAX_MS, BREAKER_PAUSE_MIN_MS * 2 ** Math.min(openings - 1, 30));
-  return { state: 'open', untilMs: nowMs + (ceilingMs * (1 + luck)) / 2, openings };
+  return { state: 'open', untilMs: nowMs + (ceilingMs * (1 + randomness)) / 2, openings };
 }

@@ -309,7 +309,7 @@ export class Requests {
       pending.asked.set((link.info as NonNullable<Link['info']>).node, link.refused);
       const start = bytesOf(pending.range.start);
       const end = bytesOf(pending.range.end);
-      const told = link.takeUntold(now.monoMs);
+      const told = link.takeUnadvertised(now.monoMs);
       const { shard } = this.#core.engine;
       link.say({ type: 'fetch', shard, told, request: pending.id, start, end }, this.#core.batch());
       this.#core.count('read: member asked');

@@ -50,7 +50,7 @@ const SCRUB_CHANGES_MAX = 1_000;
 /** One page in so many is read all the same. */
 const SCRUB_WAITS_MAX = 10;
 /** Damaged records that are told one by one. */
-const DAMAGED_MAX = 1_000;
+const CORRUPT_MAX = 1_000;
 const BUCKETS = PATH_BUCKETS;
 /** Bytes of copied records in one message. */
 const COPY_BYTES = 48 * 1024;
@@ -90,7 +90,7 @@ export class Guard {
   #changeCount = 0;
   #scrubWaits = 0;
   /** Records that somebody has found damaged. */
-  readonly #damaged = new Set<Path>();
+  readonly #corrupt = new Set<Path>();
   /** Links to tell the buckets to when the audit is done, and what they have told of theirs. */
   readonly #peers = new Map<Link, PeerSums>();
   readonly #copying: Copying[] = [];
@@ -207,7 +207,7 @@ export class Guard {
       if (isPageFull) break;
       pass.at = `${path}\x00`;
       if (row === null) {
-        this.damaged(path);
+        this.corrupt(path);
         continue;
       }
       pass.sum.addRow(path, row);
@@ -219,7 +219,7 @@ export class Guard {
     if (isPageFull) return;
     pass.at = PATHS_END;
     // Without what is damaged it cannot be right, and that waits for a peer.
-    if (this.#damaged.size > 0) this.#pass = null;
+    if (this.#corrupt.size > 0) this.#pass = null;
     else if (!pass.sum.equals(this.#running().bytes())) this.#recover();
   }
 
@@ -232,9 +232,9 @@ export class Guard {
   // ---------------------------------------------------------------- lost events
 
   /** The record at `path` cannot be read, or is not where the index says that it is. */
-  damaged(path: Path): void {
-    if (this.#damaged.has(path) || this.#damaged.size >= DAMAGED_MAX) return;
-    this.#damaged.add(path);
+  corrupt(path: Path): void {
+    if (this.#corrupt.has(path) || this.#corrupt.size >= CORRUPT_MAX) return;
+    this.#corrupt.add(path);
     this.#core.count('guard: record damaged');
     this.#core.log('error', 'the disk has damaged a record; it is fetched again from the next peer that is connected', {
       path,
@@ -259,16 +259,16 @@ export class Guard {
   }
 
   #canHeal(): boolean {
-    if (this.#damaged.size === 0) return false;
+    if (this.#corrupt.size === 0) return false;
     for (const link of this.#core.links.values()) if (link.isReady) return true;
-    for (const path of this.#damaged) if (path.startsWith(SYSTEM)) return true;
+    for (const path of this.#corrupt) if (path.startsWith(SYSTEM)) return true;
     return false;
   }
 
   #recover(isRepair = false): void {
     this.#pass = null;
     this.#peers.clear();
-    this.#damaged.clear();
+    this.#corrupt.clear();
     this.#core.count('guard: events lost here');
     this.#core.log('error', 'events were lost from this store; fetching them again from the peers', {});
     this.#lost(isRepair);
@@ -302,7 +302,7 @@ export class Guard {
       if (++count > ROWS_A_TICK || bytes > COPY_BYTES) break;
       copying.at = `${path}\x00`;
       if (!copying.buckets.has(this.#bucketOf(path)) || !copying.link.wants(path)) continue;
-      records.push({ path, entries: row.entries, residue: null });
+      records.push({ path, entries: row.entries, causalContext: null });
       bytes += path.length + bytesOf(row);
     }
     if (records.length > 0) this.#senderOf(copying.link).copy(records);

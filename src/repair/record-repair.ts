@@ -39,7 +39,7 @@ interface Candidate {
 const CANDIDATES_MAX = 1_000;
 const CANDIDATES_BYTES_MAX = 8 * 2 ** 20;
 
-export class Mending {
+export class RecordRepair {
   readonly #engine: Engine;
   readonly #hash: (bytes: Uint8Array) => Uint8Array;
   /** What the sum over the records lacks. */
@@ -68,12 +68,12 @@ export class Mending {
   }
 
   /** As it was when it was stored; null for what `bytes` did not write. */
-  static restored(engine: Engine, hash: (bytes: Uint8Array) => Uint8Array, stored: Uint8Array): Mending | null {
+  static restored(engine: Engine, hash: (bytes: Uint8Array) => Uint8Array, stored: Uint8Array): RecordRepair | null {
     try {
       const reader = new Reader(stored);
       const [owed, returned] = [reader.bytes(FINGERPRINT_BYTES), reader.bytes(FINGERPRINT_BYTES)];
       const known = Clock.read(reader);
-      return new Mending(engine, hash, new Fingerprint(hash, owed), known, new Fingerprint(hash, returned));
+      return new RecordRepair(engine, hash, new Fingerprint(hash, owed), known, new Fingerprint(hash, returned));
     } catch {
       return null;
     }
@@ -120,18 +120,18 @@ export class Mending {
         candidates.set(formatDot(mine.actor, mine.n), { path, mine, theirs: kept, change });
       }
     }
-    return this.#mendProven([...candidates.values()]);
+    return this.#repairProven([...candidates.values()]);
   }
 
   closed(link: Link): void {
     this.#candidates.delete(link);
   }
 
-  #mendProven(candidates: Candidate[]): number {
-    const mended = this.#provenOf(candidates);
-    for (const candidate of mended) this.#replace(candidate);
-    if (mended.length > 0) this.owed.clear();
-    return mended.length;
+  #repairProven(candidates: Candidate[]): number {
+    const repaired = this.#provenOf(candidates);
+    for (const candidate of repaired) this.#replace(candidate);
+    if (repaired.length > 0) this.owed.clear();
+    return repaired.length;
   }
 
   #provenOf(candidates: readonly Candidate[]): readonly Candidate[] {
@@ -147,16 +147,16 @@ export class Mending {
   }
 
   #replace({ path, mine, theirs }: Candidate): void {
-    const { entries, residue } = this.#engine.read(path);
+    const { entries, causalContext } = this.#engine.read(path);
     const isMine = ({ actor, n }: Entry): boolean => actor === mine.actor && n === mine.n;
     this.#isReplacing = true;
-    this.#engine.restore(path, { entries: entries.map((entry) => (isMine(entry) ? theirs : entry)), residue });
+    this.#engine.restore(path, { entries: entries.map((entry) => (isMine(entry) ? theirs : entry)), causalContext });
     this.#isReplacing = false;
   }
 
   #changeOf(path: Path, before: readonly Entry[], after: readonly Entry[]): Fingerprint {
     const change = new Fingerprint(this.#hash);
-    change.change(path, { entries: before, residue: null }, { entries: after, residue: null });
+    change.change(path, { entries: before, causalContext: null }, { entries: after, causalContext: null });
     return change;
   }
 }

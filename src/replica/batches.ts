@@ -36,7 +36,7 @@ export class Batches {
   }
 
   /** Closes the open batch, and returns its number. */
-  seal(): number {
+  closeBatch(): number {
     this.#changedBefore = this.#changed.length < CHANGED_PATHS_MAX ? this.#changed : null;
     this.#changed = [];
     this.isDirty = false;

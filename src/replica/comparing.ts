@@ -22,7 +22,7 @@ import { isLeaf } from './leaves.ts';
 import type { Reach } from './reach.ts';
 
 /** A share of the round delay after which peers are told what came from others, so that they do not send it as well. */
-const TOLD_SHARE = 0.4;
+const ADVERTISED_SHARE = 0.4;
 
 export interface ComparingParts {
   readonly core: Core;
@@ -44,23 +44,23 @@ export class Comparing {
 
   /** What a hello says of my clock. */
   hashes(): Pick<Hello, 'clockHash' | 'floorsHash'> {
-    return { clockHash: hashBytes(this.#core.engine.clock), floorsHash: hashBytes(this.#parts.reach.floors()) };
+    return { clockHash: hashBytes(this.#core.engine.clock), floorsHash: hashBytes(this.#parts.reach.watermarks()) };
   }
 
   /** The peer has said hello. */
   begin(link: Link, hello: Hello): void {
     const { engine } = this.#core;
     const isClockEqual = isHashOf(hello.clockHash, engine.clock);
-    const isFloorsEqual = isHashOf(hello.floorsHash, engine.floors);
+    const isWatermarksEqual = isHashOf(hello.floorsHash, engine.watermarks);
     // From here on the peer's clock is taken to be mine as it is now, but for what the answer says.
     link.peer.replaceByMine();
-    if (isClockEqual && isFloorsEqual) this.#compared(link);
+    if (isClockEqual && isWatermarksEqual) this.#compared(link);
     else link.state = 'comparing';
     const ask: Ask = {
       type: 'ask',
       shard: engine.shard,
       clock: isClockEqual ? null : bucketDigest(engine.clock),
-      floors: isFloorsEqual ? null : bucketDigest(engine.floors),
+      floors: isWatermarksEqual ? null : bucketDigest(engine.watermarks),
     };
     link.say(ask, this.#core.batch());
   }
@@ -77,17 +77,17 @@ export class Comparing {
   #answer(link: Link, ask: Ask): void {
     const { engine } = this.#core;
     const clock = ask.clock === null ? null : entriesFor(engine.clock, ask.clock);
-    const floors = ask.floors === null ? null : entriesFor(this.#parts.reach.floors(), ask.floors);
+    const watermarks = ask.floors === null ? null : entriesFor(this.#parts.reach.watermarks(), ask.floors);
     // What the answer contains is told; so is what lies in buckets that are equal.
-    if (clock !== null) link.untold.clear();
-    if (floors !== null) link.untoldFloors.clear();
+    if (clock !== null) link.unadvertised.clear();
+    if (watermarks !== null) link.unadvertisedWatermarks.clear();
     const entries: Entries = {
       type: 'entries',
       shard: engine.shard,
       clockBuckets: clock?.buckets ?? null,
       clock: encodeClock(clock?.entries ?? new Clock()),
-      floorsBuckets: floors?.buckets ?? null,
-      floors: encodeClock(floors?.entries ?? new Clock()),
+      floorsBuckets: watermarks?.buckets ?? null,
+      floors: encodeClock(watermarks?.entries ?? new Clock()),
     };
     link.say(entries, this.#core.batch());
   }
@@ -101,8 +101,8 @@ export class Comparing {
     checkAhead(link);
     checkGaps(link, this.#core.links.values());
     // Floors only ever rise; knowing them early costs a slower round at most. A leaf's have to be its own.
-    if (isLeaf(link)) link.earlyFloors = readClock(link, entries.floors);
-    else this.#core.engine.raiseFloors(decodeClock(entries.floors));
+    if (isLeaf(link)) link.earlyWatermarks = readClock(link, entries.floors);
+    else this.#core.engine.raiseWatermarks(decodeClock(entries.floors));
     this.#compared(link);
   }
 
@@ -112,8 +112,8 @@ export class Comparing {
   }
 
   /** The peer's clock has come to contain these dots, which are returned. Throws `Malformed`, `ClockTooLarge`. */
-  told(link: Link, told: Uint8Array): Clock {
-    const dots = readClock(link, told);
+  told(link: Link, advertised: Uint8Array): Clock {
+    const dots = readClock(link, advertised);
     link.peer.gainedAll(dots);
     checkAhead(link);
     return dots;
@@ -122,11 +122,13 @@ export class Comparing {
   /** Tells the peer of a ready link what it has not been told, when that is due. */
   tick(link: Link, { monoMs }: Now): void {
     if (monoMs < this.nextMs(link)) return;
-    link.sayUntold(this.#core.engine.shard, this.#core.batch(), monoMs);
+    link.sayUnadvertised(this.#core.engine.shard, this.#core.batch(), monoMs);
   }
 
   nextMs(link: Link): number {
-    return link.untold.isEmpty ? Number.POSITIVE_INFINITY : link.toldMs + TOLD_SHARE * this.#core.pace.roundDelayMs;
+    return link.unadvertised.isEmpty
+      ? Number.POSITIVE_INFINITY
+      : link.advertisedMs + ADVERTISED_SHARE * this.#core.pace.roundDelayMs;
   }
 }
 

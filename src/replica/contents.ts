@@ -18,23 +18,23 @@ import type { Row, SentRecord } from '../../crdts/record.ts';
 import type { Key } from '../../crdts/store.ts';
 import { Fingerprint } from '../repair/fingerprint.ts';
 import { Guard } from '../repair/guard.ts';
-import { Mending } from '../repair/record-repair.ts';
-import { damageOf } from '../inspect/corruption.ts';
+import { RecordRepair } from '../repair/record-repair.ts';
+import { corruptionOf } from '../inspect/corruption.ts';
 import type { Check } from '../protocol/messages.ts';
 import { type Core, jittered, type Now } from '../sync/core.ts';
-import type { Ghosts } from '../sync/tombstones.ts';
+import type { Tombstones } from '../sync/tombstones.ts';
 import type { Link } from '../sync/link.ts';
 import type { Sender } from '../sync/sender.ts';
 import { hashBytes, isHashOf } from './comparing.ts';
 import { isLeaf } from './leaves.ts';
 import type { Peer } from './peer.ts';
-import { residueToCome } from './seen.ts';
+import { causalContextToCome } from './seen.ts';
 
 export const RECOVERING = ['Recovering', 'this replica lost events and compares clocks anew'] as const;
 
 export interface ContentsParts {
   readonly core: Core;
-  readonly ghosts: Ghosts;
+  readonly tombstones: Tombstones;
   readonly hash: (bytes: Uint8Array) => Uint8Array;
   readonly senderOf: (link: Link) => Sender;
   readonly hangUp: (link: Link, code: string, reason: string) => void;
@@ -53,7 +53,7 @@ export class Contents {
   readonly #difference: Fingerprint;
   #isChanged = false;
   /** null: nothing is owed. */
-  #mending: Mending | null;
+  #recordRepair: RecordRepair | null;
   #isOwedStored: boolean;
 
   constructor(parts: ContentsParts, nowMs: number) {
@@ -63,7 +63,7 @@ export class Contents {
     this.#fingerprint = new Fingerprint(parts.hash, engine.store.get(this.#key));
     this.#difference = new Fingerprint(parts.hash);
     const owed = engine.store.get(this.#owedKey);
-    this.#mending = owed === undefined ? null : Mending.restored(engine, parts.hash, owed);
+    this.#recordRepair = owed === undefined ? null : RecordRepair.restored(engine, parts.hash, owed);
     this.#isOwedStored = owed !== undefined;
     this.guard = new Guard(
       parts.core,
@@ -99,7 +99,7 @@ export class Contents {
     this.#fingerprint.add(this.#difference);
     this.#isChanged = true;
     this.guard.changed(path, this.#difference);
-    this.#mending?.changed(path, before, after);
+    this.#recordRepair?.changed(path, before, after);
   }
 
   /** Writes down what has changed since the last batch was closed. */
@@ -108,9 +108,9 @@ export class Contents {
     const { store } = this.#core.engine;
     store.put(this.#key, this.#fingerprint.bytes());
     this.#isChanged = false;
-    if (this.#mending !== null) store.put(this.#owedKey, this.#mending.bytes());
+    if (this.#recordRepair !== null) store.put(this.#owedKey, this.#recordRepair.bytes());
     else if (this.#isOwedStored) store.delete(this.#owedKey);
-    this.#isOwedStored = this.#mending !== null;
+    this.#isOwedStored = this.#recordRepair !== null;
   }
 
   // ---------------------------------------------------------------- comparing
@@ -120,7 +120,7 @@ export class Contents {
     const { pace, random } = this.#core;
     if (monoMs < link.checkMs) return;
     link.checkMs = monoMs + jittered(pace.checkMs, 0.2, random);
-    if (link.untold.isEmpty && sender.isIdle && link.isQueueEmpty) this.#sayCheck(link, receiver.hasRound);
+    if (link.unadvertised.isEmpty && sender.isIdle && link.isQueueEmpty) this.#sayCheck(link, receiver.hasRound);
   }
 
   #sayCheck(link: Link, hasRound: boolean): void {
@@ -154,16 +154,16 @@ export class Contents {
     if (!isComparable) return;
     if (!this.#fingerprint.equals(check.fingerprint)) this.guard.alarm(link);
     // Equal to somebody who is well: it was the sum that was wrong.
-    else this.#endMending();
+    else this.#endRecordRepair();
   }
 
   get #isComparable(): boolean {
-    return residueToCome(this.#core, this.#parts.ghosts).isEmpty;
+    return causalContextToCome(this.#core, this.#parts.tombstones).isEmpty;
   }
 
   closed(link: Link): void {
     this.guard.closed(link);
-    this.#mending?.closed(link);
+    this.#recordRepair?.closed(link);
   }
 
   // ---------------------------------------------------------------- lost events
@@ -179,16 +179,16 @@ export class Contents {
     // By itself it only lets go of what nobody can ever read: what a newer version wrote is not damaged.
     engine.shrinkToHeld(
       (path, row) => sum.addRow(path, row),
-      isRepair ? (path, row) => damageOf(engine, path, row) !== null : undefined,
+      isRepair ? (path, row) => corruptionOf(engine, path, row) !== null : undefined,
     );
     identity.forget();
     owed.subtract(sum);
     // The sum of a damage that was found before, and is not mended yet, was taken for right since.
-    if (this.#mending !== null) {
-      owed.add(this.#mending.owed);
-      known.addAll(this.#mending.known);
+    if (this.#recordRepair !== null) {
+      owed.add(this.#recordRepair.owed);
+      known.addAll(this.#recordRepair.known);
     }
-    this.#mending = owed.isZero ? null : new Mending(engine, hash, owed, known);
+    this.#recordRepair = owed.isZero ? null : new RecordRepair(engine, hash, owed, known);
     this.#fingerprint = sum;
     this.#isChanged = true;
     touched();
@@ -197,22 +197,22 @@ export class Contents {
 
   /** A peer whose contents differ, with clocks that are equal, has sent its own. */
   copied(link: Link, records: readonly SentRecord[]): void {
-    const mending = this.#mending;
-    if (mending === null) return;
-    const mendedCount = mending.offered(link, records);
-    for (let i = 0; i < mendedCount; i++) this.#core.count('guard: values mended');
-    if (mending.isDone) this.#endMending();
+    const recordRepair = this.#recordRepair;
+    if (recordRepair === null) return;
+    const repairedCount = recordRepair.offered(link, records);
+    for (let i = 0; i < repairedCount; i++) this.#core.count('guard: values mended');
+    if (recordRepair.isDone) this.#endRecordRepair();
   }
 
   /** Some value here is not what was written, as far as is known, and no peer has said yet what it was. */
   get isDoubtful(): boolean {
-    if (this.#mending?.isDone === true) this.#endMending();
-    return this.#mending !== null;
+    if (this.#recordRepair?.isDone === true) this.#endRecordRepair();
+    return this.#recordRepair !== null;
   }
 
-  #endMending(): void {
-    if (this.#mending === null) return;
-    this.#mending = null;
+  #endRecordRepair(): void {
+    if (this.#recordRepair === null) return;
+    this.#recordRepair = null;
     this.#isChanged = true;
     this.#parts.touched();
   }

@@ -64,7 +64,7 @@ export interface ReplicaOptions extends IdentityOptions {
   /** Keep the values that are replaced, so many of them at most; absent: none are. */
   readonly journal?: JournalBounds | undefined;
   /** The store ends with this process. */
-  readonly isFleeting?: boolean | undefined;
+  readonly isEphemeral?: boolean | undefined;
   /** Records that the removal of a large container takes at a time, before others get their turn. Default 128: some 10 ms. */
   readonly removalRecords?: number | undefined;
   /** When a member is suspected and when it is down, and how often heartbeats are sent; checked. Default: that of a LAN. */
@@ -151,7 +151,7 @@ export interface ReplicaCore {
   /** Other keys lie here than those, until a member has them. */
   readonly isLettingGo: boolean;
   /** Closes the current batch: call right before `storage.commit()`. Returns its number, for `durable`. */
-  seal(now: Now): number;
+  closeBatch(now: Now): number;
   durable(batch: number, now: Now): void;
   /**
    * A connection is open in both directions; the core says hello by itself. `isDialer`: this side opened it. When two nodes

@@ -4,7 +4,7 @@
  *
  * Members take turns (expiry-turns.ts). A leaf removes operations alone: it holds its own, and is not told when members forget them.
  */
-import { type Edit, isDamage } from '../../crdts/engine.ts';
+import { type Edit, isCorruptionError } from '../../crdts/engine.ts';
 import { type Path, SYSTEM } from '../../crdts/path.ts';
 import { isExpired } from '../../crdts/record.ts';
 import { removeRecord } from '../../crdts/types/register.ts';
@@ -63,7 +63,7 @@ export class Expiry {
     try {
       return isExpired(this.#core.engine.read(path).entries, wallMs);
     } catch (error) {
-      if (isDamage(error)) return false;
+      if (isCorruptionError(error)) return false;
       throw error;
     }
   }

@@ -37,8 +37,8 @@ import type { Entry, Row } from '../../crdts/record.ts';
 export interface FeedSource {
   readonly clock: Clock;
   /** See `Engine`. */
-  untoldUpTo(actor: Actor): number;
-  readonly hasResidue: boolean;
+  unadvertisedUpTo(actor: Actor): number;
+  readonly hasCausalContext: boolean;
   read(path: Path): Row;
   rows(start: Path, end: Path): Iterable<readonly [Path, Row]>;
   walk(remaining: Clock, limit: number): HeldDot[];
@@ -144,7 +144,7 @@ export class Feed {
       this.#changed.size > 0 ||
       this.#hasOverflowed ||
       this.#phase.type !== 'live' ||
-      (this.#unsettled !== null && !this.#source.hasResidue)
+      (this.#unsettled !== null && !this.#source.hasCausalContext)
     );
   }
 
@@ -167,16 +167,17 @@ export class Feed {
   }
 
   #settle(): void {
-    if (this.#unsettled === null || this.#source.hasResidue) return;
+    if (this.#unsettled === null || this.#source.hasCausalContext) return;
     const learned = this.#source.clock.minus(this.#unsettled);
     this.#unsettled = null;
-    if (this.#isBelowFloor(learned)) this.#list();
+    if (this.#isBelowWatermark(learned)) this.#list();
   }
 
   /** Whether among `dots` there may be deletes that were forgotten here. Floors reach from 1 up. */
-  #isBelowFloor(dots: Clock): boolean {
+  #isBelowWatermark(dots: Clock): boolean {
     for (const actor of dots.actors()) {
-      if ((dots.firstRun(actor, 0)?.from ?? Number.POSITIVE_INFINITY) <= this.#source.untoldUpTo(actor)) return true;
+      if ((dots.firstRun(actor, 0)?.from ?? Number.POSITIVE_INFINITY) <= this.#source.unadvertisedUpTo(actor))
+        return true;
     }
     return false;
   }
@@ -188,11 +189,11 @@ export class Feed {
 
   /** From the position on. */
   #resume(): void {
-    const { clock, hasResidue } = this.#source;
+    const { clock, hasCausalContext } = this.#source;
     const missing = clock.minus(this.#position);
-    if (this.#isBelowFloor(missing)) return this.#list();
+    if (this.#isBelowWatermark(missing)) return this.#list();
     this.#forget();
-    this.#unsettled = hasResidue ? clock.clone() : null;
+    this.#unsettled = hasCausalContext ? clock.clone() : null;
     this.#phase = missing.isEmpty
       ? LIVE
       : { type: 'walking', target: clock.clone(), missing, remaining: missing.clone(), met: [] };
@@ -222,7 +223,7 @@ export class Feed {
     const { target, missing, remaining } = phase;
     // A ghost that is dropped ahead of the walk is not met any more: only the list of changes knows of it then, and no
     // position may say that it was told before it was.
-    const isForgetful = this.#isBelowFloor(missing);
+    const isForgetful = this.#isBelowWatermark(missing);
     if (isForgetful && this.#hasOverflowed) {
       this.#list();
       return this.read(limit, bytesMax);

@@ -22,7 +22,7 @@ import { decodeValue, encodeValue } from '../../crdts/types/register.ts';
 import type { Key } from '../../crdts/store.ts';
 import { bothOf, eitherOf, holdsAll, type Prefixes } from '../cluster/prefixes.ts';
 import type { Core, Now } from '../sync/core.ts';
-import type { Dues } from '../sync/replication-backlog.ts';
+import type { ReplicationBacklog } from '../sync/replication-backlog.ts';
 import type { Link } from '../sync/link.ts';
 
 /** Of a leaf: each is looked at for every record, here and at members. */
@@ -36,7 +36,7 @@ const CHANGED = ['PrefixesChanged', 'this leaf holds other keys from now on'] as
 
 export interface HoldingParts {
   readonly core: Core;
-  readonly dues: Dues;
+  readonly replicationBacklog: ReplicationBacklog;
   readonly hangUp: (link: Link, code: string, reason: string) => void;
   /** Writes an event that says who this node is. */
   readonly declare: () => Dot;
@@ -167,7 +167,7 @@ export class Holding {
   /** ⚑ narrow-safe: on its disk. */
   #hasAll(link: Link): boolean {
     const isMet = link.isReady && link.info?.role === 'member' && this.#hasCaughtUp(link);
-    return isMet && this.#parts.dues.arePaid(link) && !this.#isWithheld(link);
+    return isMet && this.#parts.replicationBacklog.arePaid(link) && !this.#isWithheld(link);
   }
 
   /** Whether the peer lacks what was written here, is to be let go, and may not be told any more: the token is another one by now. */

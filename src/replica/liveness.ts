@@ -30,7 +30,7 @@ const FULL_MESH_MAX = 50;
 /** Heartbeats that have to be missing before a link may be thought dead for a newer one's sake. */
 const SILENT_HEARTBEATS = 2.5;
 
-export interface VerdictParts {
+export interface LivenessParts {
   readonly core: Core;
   /** null: nobody is ever watched here. */
   readonly memberParts: MemberParts | null;
@@ -54,15 +54,15 @@ interface Acquaintance {
   bytesReceived: number;
 }
 
-export class Verdicts {
-  readonly #parts: VerdictParts;
+export class Liveness {
+  readonly #parts: LivenessParts;
   readonly #core: Core;
   #detector: FailureDetector | null;
   #self: string;
   #acquaintances = new Map<string, Acquaintance>();
   #isTableChanged = true;
 
-  constructor(parts: VerdictParts) {
+  constructor(parts: LivenessParts) {
     this.#parts = parts;
     this.#core = parts.core;
     this.#self = parts.core.identity.node;
@@ -165,9 +165,9 @@ export class Verdicts {
   // ---------------------------------------------------------------- judging
 
   tick(now: Now): void {
-    const verdicts = this.#detector?.tick(now) ?? [];
-    if (verdicts.length === 0) return;
-    for (const { peer: node, state, before, reason } of verdicts) {
+    const liveness = this.#detector?.tick(now) ?? [];
+    if (liveness.length === 0) return;
+    for (const { peer: node, state, before, reason } of liveness) {
       const name = this.#core.identity.nodes().get(node)?.entry.name;
       this.#core.count(`verdict: ${state}`);
       this.#core.log(state === 'down' ? 'warn' : 'info', `a member is ${state}`, { node, name, before, reason });

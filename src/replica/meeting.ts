@@ -25,7 +25,7 @@ import type { Comparing } from './comparing.ts';
 import type { ClusterState } from './joining.ts';
 import type { Leaves } from './leaves.ts';
 import type { Reach } from './reach.ts';
-import type { Verdicts } from './liveness.ts';
+import type { Liveness } from './liveness.ts';
 
 /** Prefixes of a leaf: each is held against every path that may go there. An honest one has 100, and that of the store's own records. */
 const INTERESTS_MAX = 101;
@@ -58,7 +58,7 @@ export interface MeetingParts {
   readonly cluster: ClusterState;
   readonly leaves: Leaves;
   readonly reach: Reach;
-  readonly verdicts: Verdicts;
+  readonly liveness: Liveness;
   /** For people. */
   readonly name: string;
   /** 8 bytes that name this process, so that a copy of it can be told from itself. */
@@ -220,7 +220,7 @@ export class Meeting {
       const isNewerBetter =
         isDialer === this.#dialled.has(other) ||
         isDialer === isMineTheLesser ||
-        this.#parts.verdicts.isDoubtful(other, now);
+        this.#parts.liveness.isDoubtful(other, now);
       if (!isNewerBetter) return false;
       this.hangUp(other, 'Duplicate', 'there is a newer link between the same two nodes');
     }
@@ -243,7 +243,7 @@ export class Meeting {
     identity.renew();
     // What a leaf has under the old id is not its own any more, so it must not complete it.
     if (role === 'leaf') engine.end();
-    this.#parts.verdicts.tableChanged();
+    this.#parts.liveness.tableChanged();
     for (const link of [...links.values()]) this.hangUp(link, 'Renamed', 'this node has a new id');
   }
 

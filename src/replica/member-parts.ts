@@ -11,7 +11,7 @@ import { LeafTrust } from '../sync/leaf-trust.ts';
 import { PathOrder } from '../sync/path-order.ts';
 import { SecondHop } from '../sync/second-hop.ts';
 import { ExpiryTurns } from './expiry-turns.ts';
-import { Seats } from './writer-ids.ts';
+import { WriterIds } from './writer-ids.ts';
 import { WallClock } from './wall-clock.ts';
 
 export const memberParts = {
@@ -21,7 +21,7 @@ export const memberParts = {
   LeafRights,
   LeafTrust,
   PathOrder,
-  Seats,
+  Seats: WriterIds,
   SecondHop,
   packGone,
   WallClock,

@@ -21,20 +21,20 @@ import { hex, unhex } from '../protocol/terms.ts';
 import { fromByteString, toByteString } from '../../crdts/bytes.ts';
 import { Clock } from '../../crdts/clock.ts';
 import type { Actor } from '../../crdts/dot.ts';
-import type { Seat } from '../cluster/identity.ts';
+import type { WriterId } from '../cluster/identity.ts';
 import type { Prefixes } from '../cluster/prefixes.ts';
-import type { Seat as SeatMessage } from '../protocol/messages.ts';
+import type { WriterId as SeatMessage } from '../protocol/messages.ts';
 import type { Core } from '../sync/core.ts';
 import type { Link } from '../sync/link.ts';
 
-export interface OwnSeatParts {
+export interface OwnWriterIdParts {
   readonly core: Core;
   /** The store ends with this process. */
-  readonly isFleeting: boolean;
+  readonly isEphemeral: boolean;
   readonly hangUp: (link: Link, code: string, reason: string) => void;
 }
 
-interface Given extends Seat {
+interface Given extends WriterId {
   readonly link: Link;
   /** What was held here then, and how often the clock had fallen back. */
   readonly interests: Prefixes;
@@ -43,13 +43,13 @@ interface Given extends Seat {
   readonly lacking: Clock | null;
 }
 
-export class OwnSeat {
-  readonly #parts: OwnSeatParts;
+export class OwnWriterId {
+  readonly #parts: OwnWriterIdParts;
   readonly #core: Core;
   /** Not written under yet. */
   #given: Given | null = null;
 
-  constructor(parts: OwnSeatParts) {
+  constructor(parts: OwnWriterIdParts) {
     this.#parts = parts;
     this.#core = parts.core;
   }
@@ -79,7 +79,7 @@ export class OwnSeat {
   }
 
   /** For the first write: from now on this replica is that one. null: it needs a new actor. */
-  take(): Seat | null {
+  take(): WriterId | null {
     const given = this.#given;
     if (given === null) return null;
     // ⚑ whole-seat
@@ -101,7 +101,7 @@ export class OwnSeat {
     const { engine, identity } = this.#core;
     // ⚑ whole-seat: of other keys not all has been seen, or what was written there cannot be told any more.
     if (interests !== identity.interests || fallCount !== engine.fallCount) return false;
-    if (!identity.isKnown) return this.#parts.isFleeting;
+    if (!identity.isKnown) return this.#parts.isEphemeral;
     const last = identity.nodes().get(identity.node)?.runs.at(-1);
     return node === identity.node && last?.actor === actor && last.ended === 0 && identity.isOwn(actor);
   }
@@ -112,7 +112,7 @@ export class OwnSeat {
    */
   leave(): void {
     const isWhole = [...this.#core.links.values()].some((link) => link.isReady && link.peer.behind.isEmpty);
-    if (isWhole && !this.#parts.isFleeting) this.end();
+    if (isWhole && !this.#parts.isEphemeral) this.end();
   }
 
   /** Leaves its seat, used or not: what is written from now on needs another, or a new actor. */
@@ -125,7 +125,7 @@ export class OwnSeat {
     engine.end();
   }
 
-  #say(link: Link, { node, actor }: Seat): void {
+  #say(link: Link, { node, actor }: WriterId): void {
     const { shard } = this.#core.engine;
     link.say({ type: 'seat', shard, node: unhex(node), actor: fromByteString(actor) }, this.#core.batch());
   }
@@ -136,11 +136,11 @@ export class OwnSeat {
     if (given !== null) this.#return(given, given.link);
   }
 
-  #return({ node, actor }: Seat, link: Link): void {
+  #return({ node, actor }: WriterId, link: Link): void {
     if (!link.isReady) return;
     const { shard } = this.#core.engine;
-    const seat = { node: unhex(node), actor: fromByteString(actor), isFree: this.#parts.isFleeting };
-    link.sayUntold(shard, this.#core.batch());
-    link.say({ type: 'seat-left', shard, ...seat }, this.#core.batch());
+    const writerId = { node: unhex(node), actor: fromByteString(actor), isFree: this.#parts.isEphemeral };
+    link.sayUnadvertised(shard, this.#core.batch());
+    link.say({ type: 'seat-left', shard, ...writerId }, this.#core.batch());
   }
 }

@@ -79,11 +79,11 @@ export class Reach {
   }
 
   /** The floors that peers are told of. Not to be changed. */
-  floors(): Clock {
+  watermarks(): Clock {
     const { engine, role } = this.#core;
-    if (role === 'member') return engine.floors;
+    if (role === 'member') return engine.watermarks;
     const own = new Clock();
-    engine.floors.forEach((actor, from, to) => {
+    engine.watermarks.forEach((actor, from, to) => {
       if (this.speaksFor(actor)) own.add(actor, from, to);
     });
     return own;

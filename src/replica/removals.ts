@@ -13,7 +13,7 @@
 import type { RemovalId, Removed } from '../protocol/terms.ts';
 import { Clock } from '../../crdts/clock.ts';
 import type { Dot } from '../../crdts/dot.ts';
-import { type Edit, type Engine, isDamage } from '../../crdts/engine.ts';
+import { type Edit, type Engine, isCorruptionError } from '../../crdts/engine.ts';
 import { HearsayError } from '../../crdts/error.ts';
 import { isPresent, removalOf } from '../../crdts/handles.ts';
 import { endOfPrefix, type Path } from '../../crdts/path.ts';
@@ -88,7 +88,7 @@ export class Removals {
       try {
         this.settle([path]);
       } catch (error) {
-        if (!isDamage(error)) throw error;
+        if (!isCorruptionError(error)) throw error;
       }
     }
   }
@@ -115,7 +115,7 @@ export class Removals {
         if (++count === sliceRecords) break;
       }
     } catch (error) {
-      if (!isDamage(error)) throw error;
+      if (!isCorruptionError(error)) throw error;
       // It is fetched again from a peer, and may then be removed again; the others do not wait for it.
       progress.damagedCount++;
       progress.at = `${String((error as HearsayError).facts['path'])}\0`;

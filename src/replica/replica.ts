@@ -16,7 +16,7 @@ import type { Effect, LinkId, Now, Pace, PathRange, PresenceWord, RemovalId, Req
 import { toByteString } from '../../crdts/bytes.ts';
 import { Clock, dotCountOf } from '../../crdts/clock.ts';
 import type { Actor, Dot } from '../../crdts/dot.ts';
-import { type Edit, Engine, isDamage } from '../../crdts/engine.ts';
+import { type Edit, Engine, isCorruptionError } from '../../crdts/engine.ts';
 import { HearsayError } from '../../crdts/error.ts';
 import { type Path, SYSTEM } from '../../crdts/path.ts';
 import type { Entry, Row, SentRecord } from '../../crdts/record.ts';
@@ -31,8 +31,8 @@ import type { MemberEntry } from '../cluster/membership.ts';
 import type { Prefixes } from '../cluster/prefixes.ts';
 import type { ListedToken, TokenEntry } from '../cluster/tokens.ts';
 import type { Core } from '../sync/core.ts';
-import { Dues } from '../sync/replication-backlog.ts';
-import { Ghosts } from '../sync/tombstones.ts';
+import { ReplicationBacklog } from '../sync/replication-backlog.ts';
+import { Tombstones } from '../sync/tombstones.ts';
 import { readClock } from '../sync/leaf-clocks.ts';
 import { type Backlog, decodeClock, encodeClock, Link } from '../sync/link.ts';
 import { tellLinked } from '../sync/linked.ts';
@@ -60,15 +60,15 @@ import { checkIsMember, Leaves } from './leaves.ts';
 import { type Expected, Meeting } from './meeting.ts';
 import type { MemberParts } from './member-parts.ts';
 import { OwnEvents } from './own-events.ts';
-import { OwnSeat } from './own-writer-id.ts';
+import { OwnWriterId } from './own-writer-id.ts';
 import type { Peer } from './peer.ts';
 import { Reach } from './reach.ts';
 import { Removals } from './removals.ts';
 import { Roster, TABLE_REQUEST } from './roster.ts';
-import type { Seats } from './writer-ids.ts';
+import type { WriterIds } from './writer-ids.ts';
 import { holdersOf, seenHere } from './seen.ts';
 import { Status } from './status.ts';
-import { Verdicts } from './liveness.ts';
+import { Liveness } from './liveness.ts';
 import type { WallClock } from './wall-clock.ts';
 import { Writing } from './writing.ts';
 
@@ -93,9 +93,9 @@ export class Replica implements ReplicaCore {
   readonly #comparing: Comparing;
   readonly #contents: Contents;
   readonly #counts = new Counts();
-  readonly #dues: Dues;
+  readonly #replicationBacklog: ReplicationBacklog;
   readonly #expiry: Expiry;
-  readonly #ghosts: Ghosts;
+  readonly #tombstones: Tombstones;
   readonly #holding: Holding;
   readonly #journal: Journal;
   readonly #leaves: Leaves;
@@ -103,7 +103,7 @@ export class Replica implements ReplicaCore {
   readonly #memberParts: MemberParts | null;
   readonly #ownEvents: OwnEvents;
   /** null: this is a member. */
-  readonly #ownSeat: OwnSeat | null;
+  readonly #ownWriterId: OwnWriterId | null;
   readonly #parts = new Parts();
   readonly #presence: Presence;
   readonly #reach: Reach;
@@ -111,11 +111,11 @@ export class Replica implements ReplicaCore {
   readonly #rescue: DocumentRescue;
   readonly #roster: Roster;
   /** Those of leaves; null: no leaf ever comes here. */
-  readonly #seats: Seats | null;
+  readonly #writerIds: WriterIds | null;
   /** null: this is a leaf. */
   readonly #secondHop: SecondHop | null;
   readonly #status: Status;
-  readonly #verdicts: Verdicts;
+  readonly #liveness: Liveness;
   readonly #writing: Writing;
 
   readonly #peers = new Map<LinkId, Peer>();
@@ -138,8 +138,8 @@ export class Replica implements ReplicaCore {
       changed: (path, before, after) => this.#onChanged(path, before, after),
       learned: (actor, from, to) => this.#onLearned(actor, from, to),
       completed: (news) => this.#onCompleted(news),
-      floorRaised: (actor, n) => this.#onFloorRaised(actor, n),
-      damaged: (path) => this.#contents.guard.damaged(path),
+      watermarkRaised: (actor, n) => this.#onWatermarkRaised(actor, n),
+      corrupt: (path) => this.#contents.guard.corrupt(path),
     });
     this.identity = new Identity(this.engine, { ...options, granted: prefixesOf(options.grant) });
     this.#journal = new Journal(store, this.engine.shard, options.journal ?? null, options.now.wallMs);
@@ -152,7 +152,7 @@ export class Replica implements ReplicaCore {
       random: options.random,
       links: this.#links,
       batch: () => this.#batches.last,
-      clockOf: (node) => this.#ghosts.clockOf(node),
+      clockOf: (node) => this.#tombstones.clockOf(node),
       isSilent: () => this.#cluster.isSilent,
       isBehind: () => this.#cluster.isBehind,
       isOneOfAll: () => this.#cluster.isOneOfAll,
@@ -172,18 +172,18 @@ export class Replica implements ReplicaCore {
     this.#writing = new Writing({
       core: this.#core,
       now: () => this.#now,
-      takeSeat: () => this.#ownSeat?.take() ?? null,
+      takeWriterId: () => this.#ownWriterId?.take() ?? null,
       written: (path, dot) => this.#onWritten(path, dot),
     });
-    const { memberParts, isFleeting = false } = options;
+    const { memberParts, isEphemeral = false } = options;
     this.#memberParts = memberParts;
-    this.#ownSeat = options.role === 'leaf' ? new OwnSeat({ core: this.#core, isFleeting, hangUp }) : null;
-    this.#seats = this.#ownSeat !== null || memberParts === null ? null : new memberParts.Seats(this.#core);
-    this.#secondHop = this.#ownSeat !== null || memberParts === null ? null : new memberParts.SecondHop(this.#core);
-    this.#dues = new Dues(this.#core);
+    this.#ownWriterId = options.role === 'leaf' ? new OwnWriterId({ core: this.#core, isEphemeral, hangUp }) : null;
+    this.#writerIds = this.#ownWriterId !== null || memberParts === null ? null : new memberParts.Seats(this.#core);
+    this.#secondHop = this.#ownWriterId !== null || memberParts === null ? null : new memberParts.SecondHop(this.#core);
+    this.#replicationBacklog = new ReplicationBacklog(this.#core);
     this.#holding = new Holding({
       core: this.#core,
-      dues: this.#dues,
+      replicationBacklog: this.#replicationBacklog,
       hangUp,
       ensureActor: () => this.#writing.ensureActor(),
       declare: () => this.#writing.declare(),
@@ -198,11 +198,11 @@ export class Replica implements ReplicaCore {
       asked: (link) => this.#onReady(link),
     });
     this.#ownEvents = new OwnEvents({ core: this.#core, refuse: (link, error) => this.#refuse(link, error) });
-    this.#ghosts = new Ghosts(this.#core);
+    this.#tombstones = new Tombstones(this.#core);
     this.#contents = new Contents(
       {
         core: this.#core,
-        ghosts: this.#ghosts,
+        tombstones: this.#tombstones,
         hash: options.hash,
         senderOf: (link) => (this.#peers.get(link.id) as Peer).sender,
         hangUp,
@@ -222,12 +222,12 @@ export class Replica implements ReplicaCore {
       effect,
     });
     this.#leaves = new Leaves({ core: this.#core, memberParts: options.memberParts, hangUp });
-    this.#verdicts = new Verdicts({
+    this.#liveness = new Liveness({
       core: this.#core,
       memberParts: options.memberParts,
       options: this.#core.detector,
-      clockOf: (node) => this.#ghosts.clockOf(node),
-      owedTo: (clock) => this.#dues.owedTo(clock),
+      clockOf: (node) => this.#tombstones.clockOf(node),
+      owedTo: (clock) => this.#replicationBacklog.owedTo(clock),
       hangUp,
       effect,
     });
@@ -237,7 +237,7 @@ export class Replica implements ReplicaCore {
       cluster: this.#cluster,
       leaves: this.#leaves,
       reach: this.#reach,
-      verdicts: this.#verdicts,
+      liveness: this.#liveness,
       name: options.name,
       nonce,
       effect,
@@ -246,9 +246,9 @@ export class Replica implements ReplicaCore {
     });
     this.#requests = new Requests({
       core: this.#core,
-      clockOf: (node) => this.#ghosts.clockOf(node),
+      clockOf: (node) => this.#tombstones.clockOf(node),
       isCounted: () => this.#roster.isKnown,
-      isTrusted: (node) => this.#verdicts.isTrusted(node, this.#now),
+      isTrusted: (node) => this.#liveness.isTrusted(node, this.#now),
       effect,
     });
     this.removals = new Removals({
@@ -263,17 +263,17 @@ export class Replica implements ReplicaCore {
       hash: options.hash,
       contents: this.#contents,
       counts: this.#counts,
-      dues: this.#dues,
-      ghosts: this.#ghosts,
+      replicationBacklog: this.#replicationBacklog,
+      tombstones: this.#tombstones,
       journal: this.#journal,
       ownEvents: this.#ownEvents,
       removalNotes: this.removals.notes,
       requests: this.#requests,
-      verdicts: this.#verdicts,
+      liveness: this.#liveness,
       wallClock: this.wallClock,
     });
     this.#expiry = new Expiry(this.#core, {
-      turns: this.#ownSeat !== null || memberParts === null ? null : new memberParts.ExpiryTurns(this.#core),
+      turns: this.#ownWriterId !== null || memberParts === null ? null : new memberParts.ExpiryTurns(this.#core),
       // An *off* that wins would be removed with it: what was decided for a record is void once its removal has been carried out.
       isLeftAlone: (path) => this.removals.notes.isAbout(path),
       write: (edits) => this.write(edits, this.#now),
@@ -359,12 +359,12 @@ export class Replica implements ReplicaCore {
 
   // ---------------------------------------------------------------- durability
 
-  seal(now: Now): number {
+  closeBatch(now: Now): number {
     this.#enter(now);
     this.#advance(now);
-    this.engine.seal();
+    this.engine.closeBatch();
     this.#contents.save();
-    return this.#batches.seal();
+    return this.#batches.closeBatch();
   }
 
   takeChanged(): Path[] | null {
@@ -381,7 +381,7 @@ export class Replica implements ReplicaCore {
   #advance(now: Now): void {
     this.#cluster.advance();
     this.#leaves.advance();
-    this.#verdicts.advance(now);
+    this.#liveness.advance(now);
     const isSilent = this.#cluster.isSilent;
     for (const { link, sender } of this.#peers.values()) {
       try {
@@ -398,7 +398,7 @@ export class Replica implements ReplicaCore {
 
   /** A record could not be read: what was under way is broken off, and whoever can bring it is asked for it. */
   #survive(error: unknown): void {
-    if (!isDamage(error)) throw error;
+    if (!isCorruptionError(error)) throw error;
     this.#contents.guard.heal();
   }
 
@@ -423,7 +423,7 @@ export class Replica implements ReplicaCore {
       this.identity.changed(path);
       this.#cluster.tableChanged();
       this.#leaves.changed(path);
-      this.#verdicts.tableChanged();
+      this.#liveness.tableChanged();
     }
     for (const { sender } of this.#peers.values()) sender.changed(path, before, after);
     this.#batches.changed(path, before, after);
@@ -434,10 +434,10 @@ export class Replica implements ReplicaCore {
     this.#counts.learned += to - from + 1;
     for (const { link, sender } of this.#peers.values()) {
       link.peer.learned(actor, from, to);
-      if (link !== this.#source) link.untold.add(actor, from, to);
+      if (link !== this.#source) link.unadvertised.add(actor, from, to);
       sender.learned(this.#now);
     }
-    for (const peer of this.#ghosts.clocks()) if (!this.#isLinked(peer)) peer.learned(actor, from, to);
+    for (const peer of this.#tombstones.clocks()) if (!this.#isLinked(peer)) peer.learned(actor, from, to);
   }
 
   /** As `#onLearned`, of many at once. */
@@ -446,10 +446,10 @@ export class Replica implements ReplicaCore {
     this.#counts.learned += dotCountOf(news);
     for (const { link, sender } of this.#peers.values()) {
       link.peer.learnedAll(news);
-      if (link !== this.#source) link.untold.addAll(news);
+      if (link !== this.#source) link.unadvertised.addAll(news);
       sender.learned(this.#now);
     }
-    for (const peer of this.#ghosts.clocks()) if (!this.#isLinked(peer)) peer.learnedAll(news);
+    for (const peer of this.#tombstones.clocks()) if (!this.#isLinked(peer)) peer.learnedAll(news);
   }
 
   #isLinked(peer: unknown): boolean {
@@ -457,10 +457,10 @@ export class Replica implements ReplicaCore {
     return false;
   }
 
-  #onFloorRaised(actor: Actor, n: number): void {
+  #onWatermarkRaised(actor: Actor, n: number): void {
     this.#batches.isDirty = true;
     if (!this.#reach.speaksFor(actor)) return;
-    for (const { link } of this.#peers.values()) link.untoldFloors.add(actor, 1, n);
+    for (const { link } of this.#peers.values()) link.unadvertisedWatermarks.add(actor, 1, n);
   }
 
   // ---------------------------------------------------------------- links
@@ -500,29 +500,29 @@ export class Replica implements ReplicaCore {
     const peer = this.#peers.get(id);
     if (peer === undefined) return;
     // What is not owed to it is found out over its link.
-    if (peer.link.isReady) this.#dues.arePaid(peer.link);
+    if (peer.link.isReady) this.#replicationBacklog.arePaid(peer.link);
     peer.link.close();
     this.#peers.delete(id);
     this.#links.delete(id);
     this.#parts.closed(peer.link, now.monoMs);
-    this.#ghosts.closed(peer.link);
+    this.#tombstones.closed(peer.link);
     this.#roster.closed(peer.link);
     this.#contents.closed(peer.link);
-    this.#verdicts.closed(peer.link);
-    this.#seats?.closed(peer.link);
+    this.#liveness.closed(peer.link);
+    this.#writerIds?.closed(peer.link);
     if (peer.link.info !== null) this.#requests.closed(peer.link.info.node, now);
   }
 
   setAway(isAway: boolean, now: Now): void {
     this.#enter(now);
-    if (isAway) this.#ownSeat?.leave();
-    else for (const link of this.#links.values()) this.#ownSeat?.ask(link);
+    if (isAway) this.#ownWriterId?.leave();
+    else for (const link of this.#links.values()) this.#ownWriterId?.ask(link);
     this.#advance(now);
   }
 
   close(now: Now): void {
     this.#enter(now);
-    this.#ownSeat?.end();
+    this.#ownWriterId?.end();
     this.#advance(now);
     this.#isClosed = true;
     for (const { link } of [...this.#peers.values()])
@@ -541,7 +541,7 @@ export class Replica implements ReplicaCore {
       this.#refuse(peer.link, error);
     }
     if (peer.link.state !== 'closed') this.#ownEvents.checkActor(peer.link);
-    this.#verdicts.taken(peer.link, now);
+    this.#liveness.taken(peer.link, now);
     if (peer.link.info?.role === 'member') this.#requests.heard(peer.link.info.node);
     this.#advance(now);
   }
@@ -550,12 +550,12 @@ export class Replica implements ReplicaCore {
     const link = this.#links.get(id);
     if (link === undefined) return;
     link.heardMs = now.monoMs;
-    this.#verdicts.heard(link, now);
+    this.#liveness.heard(link, now);
   }
 
   #refuse(link: Link, error: unknown): void {
     // It is here that something is wrong. Should the guard wait for another peer, this link is of no use all the same.
-    if (isDamage(error)) {
+    if (isCorruptionError(error)) {
       this.#contents.guard.heal();
       return this.#meeting.hangUp(link, ...RECOVERING);
     }
@@ -576,7 +576,7 @@ export class Replica implements ReplicaCore {
     const frame = decodeFrame(bytes);
     if (frame.message?.type !== 'part') return this.#takeWhole(peer, frame, now);
     this.#checkNumber(peer, frame.number);
-    this.#verdicts.heard(peer.link, now);
+    this.#liveness.heard(peer.link, now);
     const whole = this.#parts.take(peer.link, frame.message, bytes.length, now.monoMs);
     if (whole !== null) this.#takeWhole(peer, decodeFrame(whole), now);
   }
@@ -587,7 +587,7 @@ export class Replica implements ReplicaCore {
 
   #takeWhole(peer: Peer, { number, message }: Frame, now: Now): void {
     this.#checkNumber(peer, number);
-    if (message?.type !== 'beat') this.#verdicts.heard(peer.link, now);
+    if (message?.type !== 'beat') this.#liveness.heard(peer.link, now);
     if (message === null) return this.#counts.count('ignored: unknown type of message');
     if (peer.link.state === 'hello' && message.type !== 'hello' && message.type !== 'bye')
       throw new HearsayError('HelloExpected', 'a peer must say hello first');
@@ -631,12 +631,12 @@ export class Replica implements ReplicaCore {
         return this.#contents.checked(peer, message);
       case 'heard':
         checkIsMember(link);
-        return this.#ghosts.marks.onHeard(link, message.heard);
+        return this.#tombstones.marks.onHeard(link, message.heard);
       case 'ask-stable':
-        return this.#ghosts.answerStable(link, message.dots);
+        return this.#tombstones.answerStable(link, message.dots);
       case 'stable':
         checkIsMember(link);
-        return this.#ghosts.onStable(link, message.dots);
+        return this.#tombstones.onStable(link, message.dots);
       case 'buckets':
         checkIsMember(link);
         return this.#contents.guard.buckets(link, message.sums, message.isAnswer);
@@ -650,7 +650,7 @@ export class Replica implements ReplicaCore {
       case 'beat':
         if (!link.hasHeardAll(message.sent)) throw new HearsayError('MessageLost', 'a message was lost on this link');
         link.heardTime(message.wallMs, now);
-        return this.#verdicts.heartbeat(link, message.suspects, now);
+        return this.#liveness.heartbeat(link, message.suspects, now);
       case 'linked':
         return this.#secondHop?.told(link, message);
       case 'trace':
@@ -659,9 +659,9 @@ export class Replica implements ReplicaCore {
       case 'presence':
         return this.#presence.heard(link, message, now);
       case 'seat':
-        return this.#seats === null ? this.#ownSeat?.given(link, message) : this.#seats.told(link, message);
+        return this.#writerIds === null ? this.#ownWriterId?.given(link, message) : this.#writerIds.told(link, message);
       case 'seat-left':
-        return this.#seats?.left(link, message);
+        return this.#writerIds?.left(link, message);
       case 'part-ack':
         return link.partArrived();
       case 'bye':
@@ -682,13 +682,13 @@ export class Replica implements ReplicaCore {
   // ---------------------------------------------------------------- what a peer was found to be
 
   #onMet(link: Link, hello: Hello): void {
-    this.#seats?.met(link);
+    this.#writerIds?.met(link);
     this.#comparing.begin(link, hello);
     if (this.#core.role === 'member' && !this.identity.isKnown) this.#writing.ensureActor();
   }
 
   #onCompared(link: Link): void {
-    if (link.info?.role === 'member') this.#ghosts.chooseClock(link.info.node);
+    if (link.info?.role === 'member') this.#tombstones.chooseClock(link.info.node);
     if (link.peer.ahead.isEmpty) this.#caughtUp(link);
     if (link.isReady) this.#onReady(link);
     this.#ownEvents.compared(link);
@@ -697,7 +697,7 @@ export class Replica implements ReplicaCore {
 
   /** Both sides know each other's clocks. */
   #onReady(link: Link): void {
-    this.#verdicts.ready(link, this.#now);
+    this.#liveness.ready(link, this.#now);
     this.#roster.ready(link, this.#now.monoMs);
   }
 
@@ -705,7 +705,7 @@ export class Replica implements ReplicaCore {
   #caughtUp(link: Link): void {
     this.#roster.told(link);
     this.#holding.caughtUp(link);
-    this.#ownSeat?.caughtUp(link);
+    this.#ownWriterId?.caughtUp(link);
     this.#secondHop?.caughtUp(link);
     this.#cluster.caughtUp(link);
   }
@@ -750,24 +750,24 @@ export class Replica implements ReplicaCore {
     const run = this.identity.nodes().get(link.info.node)?.runs.at(-1);
     if (run === undefined || run.ended !== 0 || !link.peer.has(run.actor, 1)) return;
     link.actor = run.actor;
-    this.#seats?.begun(link);
+    this.#writerIds?.begun(link);
   }
 
   // ---------------------------------------------------------------- time
 
   isSuspect(node: string): boolean {
-    return !this.#verdicts.isTrusted(node, this.#now);
+    return !this.#liveness.isTrusted(node, this.#now);
   }
 
   dialFailed(node: string, now: Now): void {
     this.#enter(now);
-    this.#verdicts.dialFailed(node, now);
+    this.#liveness.dialFailed(node, now);
   }
 
   tick(now: Now): void {
     if (this.#isClosed) return;
     this.#enter(now);
-    this.#verdicts.tick(now);
+    this.#liveness.tick(now);
     for (const peer of [...this.#peers.values()]) this.#tickLink(peer, now);
     this.#requests.tick(now);
     if (this.removals.isDue(this.#batches.aheadCount)) this.removals.advance();
@@ -783,16 +783,16 @@ export class Replica implements ReplicaCore {
 
   #sweep(now: Now): void {
     this.#sweepMs = now.monoMs + this.#core.pace.sweepMs;
-    if (this.#ghosts.sweep(now)) this.#sweepMs = now.monoMs + this.#core.pace.sweepMs / 20;
+    if (this.#tombstones.sweep(now)) this.#sweepMs = now.monoMs + this.#core.pace.sweepMs / 20;
     this.#meeting.lookForClones(now);
     const late = this.#parts.late(now.monoMs);
     if (late !== null) this.#meeting.hangUp(late, 'TooSlow', 'others wait for the end of a message in parts');
     this.#cluster.sweep();
-    tellLinked(this.#core, this.#verdicts.suspects);
+    tellLinked(this.#core, this.#liveness.suspects);
     this.wallClock?.sweep(now);
     this.#expiry.sweep(now);
     this.#rescue.sweep();
-    this.engine.melt();
+    this.engine.prune();
   }
 
   #tickLink(peer: Peer, now: Now): void {
@@ -806,7 +806,7 @@ export class Replica implements ReplicaCore {
     // Not before the hello has left: a heartbeat overtakes what waits for the disk.
     if (now.monoMs >= link.beatMs && link.bytesSent > 0) {
       link.beatMs = now.monoMs + heartbeatDelayMs(this.#core.detector, this.#core.random());
-      link.beat(now.wallMs, link.info?.role === 'member' ? this.#verdicts.suspects : []);
+      link.beat(now.wallMs, link.info?.role === 'member' ? this.#liveness.suspects : []);
     }
     if (!link.isReady) return;
     this.#comparing.tick(link, now);
@@ -822,7 +822,7 @@ export class Replica implements ReplicaCore {
       this.#sweepMs,
       this.#contents.guard.nextMs(this.#now),
       this.#requests.nextMs(),
-      this.#verdicts.nextMs(),
+      this.#liveness.nextMs(),
     );
     for (const { link, sender } of this.#peers.values()) {
       if (link.bytesSent > 0) next = Math.min(next, link.beatMs);
@@ -873,11 +873,11 @@ export class Replica implements ReplicaCore {
   }
 
   seenHere(): Clock {
-    return seenHere(this.#core, this.#ghosts, this.#roster);
+    return seenHere(this.#core, this.#tombstones, this.#roster);
   }
 
   markSync(): SyncMark {
-    return new SyncMark(this.#core, this.#dues);
+    return new SyncMark(this.#core, this.#replicationBacklog);
   }
 
   cancel(request: RequestId): void {
@@ -933,7 +933,7 @@ export class Replica implements ReplicaCore {
     this.#enter(now);
     this.engine.end();
     this.#cluster.rejoin(now);
-    this.#verdicts.tableChanged();
+    this.#liveness.tableChanged();
   }
 
   repair(now: Now): void {

@@ -65,7 +65,7 @@ export class Roster {
     if (this.#hasBeenTold || core.role === 'leaf' || link.info?.role !== 'member' || this.#questions.has(link)) return;
     this.#questions.set(link, { left: TABLE.length, refused: link.refused });
     for (const prefix of TABLE) {
-      const told = link.takeUntold(nowMs);
+      const told = link.takeUnadvertised(nowMs);
       const [start, end] = [bytesOf(prefix), bytesOf(endOfPrefix(prefix))];
       link.say({ type: 'fetch', shard: core.engine.shard, told, request: TABLE_REQUEST, start, end }, core.batch());
     }

@@ -7,30 +7,30 @@ import { Clock } from '../../crdts/clock.ts';
 import type { Dot } from '../../crdts/dot.ts';
 import { notEverywhere } from '../quorum/session.ts';
 import type { Core } from '../sync/core.ts';
-import type { Ghosts } from '../sync/tombstones.ts';
+import type { Tombstones } from '../sync/tombstones.ts';
 import type { Roster } from './roster.ts';
 
 /**
  * ⚑ in-vain: of the residue, what some member has, or may have: a round will bring it. Of what a leaf alone had, or a member that was
  * removed, nobody may ever hear; who waits for that waits in vain (docs/internals/decisions/0015).
  */
-export function residueToCome({ engine }: Core, ghosts: Ghosts): Clock {
+export function causalContextToCome({ engine }: Core, tombstones: Tombstones): Clock {
   const toCome = new Clock();
-  if (!engine.hasResidue) return toCome;
-  const { residue } = engine;
-  for (const { clock } of ghosts.others())
-    toCome.addAll(clock === undefined ? residue : residue.intersect(clock.ahead));
+  if (!engine.hasCausalContext) return toCome;
+  const { causalContext } = engine;
+  for (const { clock } of tombstones.others())
+    toCome.addAll(clock === undefined ? causalContext : causalContext.intersect(clock.ahead));
   return toCome;
 }
 
 /** All that was seen here, but for what every member has as far as is known. */
-export function seenHere(core: Core, ghosts: Ghosts, roster: Roster): Clock {
+export function seenHere(core: Core, tombstones: Tombstones, roster: Roster): Clock {
   const { engine, identity } = core;
   const seen = engine.clock.clone();
-  seen.addAll(residueToCome(core, ghosts));
+  seen.addAll(causalContextToCome(core, tombstones));
   // ⚑ known-members: of whom nobody has told yet, nobody can say what they have.
   if (!roster.isKnown) return seen;
-  const others = ghosts.others().map((other) => other.clock);
+  const others = tombstones.others().map((other) => other.clock);
   const named = notEverywhere(seen, engine.clock, others);
   // ⚑ token-maker: whoever goes on has to have heard of this node: two that began a cluster apart do not know what the other leaves out.
   const run = identity.nodes().get(identity.node)?.runs.at(-1);

@@ -11,8 +11,8 @@ import type { Journal } from '../inspect/journal.ts';
 import type { Subject } from '../inspect/subject.ts';
 import type { Requests } from '../quorum/requests.ts';
 import type { Core } from '../sync/core.ts';
-import type { Dues } from '../sync/replication-backlog.ts';
-import type { Ghosts, Other } from '../sync/tombstones.ts';
+import type { ReplicationBacklog } from '../sync/replication-backlog.ts';
+import type { Tombstones, Other } from '../sync/tombstones.ts';
 import type { Link } from '../sync/link.ts';
 import { hashBytes } from './comparing.ts';
 import type { Contents } from './contents.ts';
@@ -20,7 +20,7 @@ import type { MemberReport, ReplicaMeasures, ReplicaStatus } from './contract.ts
 import type { Counts } from './counts.ts';
 import type { OwnEvents } from './own-events.ts';
 import type { RemovalNotes } from './removal-notes.ts';
-import type { Verdicts } from './liveness.ts';
+import type { Liveness } from './liveness.ts';
 import type { WallClock } from './wall-clock.ts';
 
 export interface StatusParts {
@@ -30,13 +30,13 @@ export interface StatusParts {
   readonly hash: (bytes: Uint8Array) => Uint8Array;
   readonly contents: Contents;
   readonly counts: Counts;
-  readonly dues: Dues;
-  readonly ghosts: Ghosts;
+  readonly replicationBacklog: ReplicationBacklog;
+  readonly tombstones: Tombstones;
   readonly journal: Journal;
   readonly ownEvents: OwnEvents;
   readonly removalNotes: RemovalNotes;
   readonly requests: Requests;
-  readonly verdicts: Verdicts;
+  readonly liveness: Liveness;
   readonly wallClock: WallClock | null;
 }
 
@@ -51,7 +51,7 @@ export class Status {
 
   status(now: Now): ReplicaStatus {
     const { engine, identity, role } = this.#core;
-    const { contents, counts, ghosts, name, ownEvents, verdicts } = this.#parts;
+    const { contents, counts, tombstones, name, ownEvents, liveness } = this.#parts;
     const links = this.#links();
     return {
       cluster: identity.cluster,
@@ -62,14 +62,14 @@ export class Status {
       fingerprint: hex(contents.fingerprint),
       clock: hex(hashBytes(engine.clock)),
       actors: engine.clock.actorCount,
-      hasResidue: engine.hasResidue,
+      hasResidue: engine.hasCausalContext,
       wentBack: ownEvents.wentBack,
       clockTrouble: this.#parts.wallClock?.trouble(now) ?? null,
       isReturning: this.#core.isSilent(),
       isRemoved: identity.isRemoved,
-      blockedBy: ghosts.blockedBy,
+      blockedBy: tombstones.blockedBy,
       members: this.#memberReports(links, now),
-      sync: verdicts.sync(links, now),
+      sync: liveness.sync(links, now),
       links,
       counts: counts.all,
     };
@@ -92,7 +92,7 @@ export class Status {
         ...entry,
         isSelf: entry.node === identity.node,
         isCurrent: isCurrent(entry),
-        peer: this.#parts.verdicts.reportOf(entry.node, links, now),
+        peer: this.#parts.liveness.reportOf(entry.node, links, now),
       }))
       .sort((a, b) => (a.node < b.node ? -1 : 1));
   }
@@ -103,7 +103,7 @@ export class Status {
 
   #statusOf(link: Link): LinkStatus {
     const { info, peer } = link;
-    const isInSync = link.isReady && link.toCome.isEmpty && this.#parts.dues.arePaid(link);
+    const isInSync = link.isReady && link.toCome.isEmpty && this.#parts.replicationBacklog.arePaid(link);
     const beginning = link.state === 'hello' ? 'hello' : 'comparing';
     return {
       link: link.id,
@@ -121,15 +121,15 @@ export class Status {
 
   measures(): ReplicaMeasures {
     const { engine } = this.#core;
-    const { counts, ghosts, requests } = this.#parts;
-    const { kept, blocked } = ghosts.tally;
+    const { counts, tombstones, requests } = this.#parts;
+    const { kept, blocked } = tombstones.tally;
     return {
       events: dotCountOf(engine.clock),
       eventsWritten: counts.written,
       eventsReceived: counts.learned - counts.written,
       ghosts: kept,
       ghostsBlocked: blocked,
-      residueEvents: engine.hasResidue ? dotCountOf(engine.residue) : 0,
+      residueEvents: engine.hasCausalContext ? dotCountOf(engine.causalContext) : 0,
       requests: requests.size,
     };
   }
@@ -137,7 +137,7 @@ export class Status {
   /** For the questions of src/inspect, as of now. */
   subject(now: Now): Subject {
     const { engine, identity } = this.#core;
-    const { ghosts, hash, journal, removalNotes, verdicts } = this.#parts;
+    const { tombstones, hash, journal, removalNotes, liveness } = this.#parts;
     // Asked for many a dot: made once.
     let links: readonly LinkStatus[] | undefined;
     let others: readonly Other[] | undefined;
@@ -150,9 +150,9 @@ export class Status {
       hash,
       nowMs: now.wallMs,
       told: {
-        clockOf: (node) => ghosts.clockOf(node),
-        waitsOf: (ghost) => ghosts.waitsOf(ghost, (others ??= ghosts.others())),
-        reportOf: (node) => verdicts.reportOf(node, (links ??= this.#links()), now),
+        clockOf: (node) => tombstones.clockOf(node),
+        waitsOf: (tombstone) => tombstones.waitsOf(tombstone, (others ??= tombstones.others())),
+        reportOf: (node) => liveness.reportOf(node, (links ??= this.#links()), now),
       },
     };
   }

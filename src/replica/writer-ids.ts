@@ -14,15 +14,15 @@ import { hex, unhex } from '../protocol/terms.ts';
 import { fromByteString, toByteString } from '../../crdts/bytes.ts';
 import type { Actor } from '../../crdts/dot.ts';
 import { notPermitted } from '../cluster/grants.ts';
-import type { Seat } from '../cluster/identity.ts';
-import type { Seat as SeatMessage, SeatLeft } from '../protocol/messages.ts';
+import type { WriterId } from '../cluster/identity.ts';
+import type { WriterId as SeatMessage, WriterIdLeft } from '../protocol/messages.ts';
 import type { Core } from '../sync/core.ts';
 import type { Link } from '../sync/link.ts';
 
 /** The oldest goes first. With some 200 bytes each, less than a megabyte. */
-const SEATS_MAX = 4_000;
+const WRITER_IDS_MAX = 4_000;
 
-interface Left extends Seat {
+interface Left extends WriterId {
   /** Whose it may become; null: its node's alone. */
   readonly kind: string | null;
 }
@@ -30,7 +30,7 @@ interface Left extends Seat {
 /** Leaves of one kind hold the same, and may write the same. */
 const kindOf = ({ info, rights }: Link): string => JSON.stringify([rights?.grant?.id, info?.interests]);
 
-export class Seats {
+export class WriterIds {
   readonly #core: Core;
   /** By node. */
   readonly #left = new Map<string, Left>();
@@ -59,26 +59,26 @@ export class Seats {
     const { info, rights } = link;
     if (info === null || rights === null) throw notPermitted('what leaves say');
     if (actor.length === 0) return this.#asks(link);
-    const seat = this.#takeGiven(link, { node: hex(node), actor: toByteString(actor) as Actor });
-    if (seat === null) throw notPermitted('that it goes on in a seat that it was not given');
-    link.info = { ...info, node: seat.node };
-    link.actor = seat.actor;
-    rights.becomes(seat.node);
+    const writerId = this.#takeGiven(link, { node: hex(node), actor: toByteString(actor) as Actor });
+    if (writerId === null) throw notPermitted('that it goes on in a seat that it was not given');
+    link.info = { ...info, node: writerId.node };
+    link.actor = writerId.actor;
+    rights.becomes(writerId.node);
   }
 
   /** A leaf leaves its seat, or has no use for the one that it was given. Throws `NotPermitted`. */
-  left(link: Link, message: SeatLeft): void {
-    const seat = { node: hex(message.node), actor: toByteString(message.actor) as Actor };
-    const given = this.#takeGiven(link, seat);
-    if (given === null && seat.node !== link.info?.node) throw notPermitted('that it leaves the seat of another');
-    const runs = this.#core.identity.nodes().get(seat.node)?.runs ?? [];
+  left(link: Link, message: WriterIdLeft): void {
+    const writerId = { node: hex(message.node), actor: toByteString(message.actor) as Actor };
+    const given = this.#takeGiven(link, writerId);
+    if (given === null && writerId.node !== link.info?.node) throw notPermitted('that it leaves the seat of another');
+    const runs = this.#core.identity.nodes().get(writerId.node)?.runs ?? [];
     // Its node may have begun another run, elsewhere.
-    if (runs.at(-1)?.actor !== seat.actor) return;
+    if (runs.at(-1)?.actor !== writerId.actor) return;
     if (given !== null) return this.#keep(given);
     // Who took it would go on in the newest run alone, and nobody speak for those before.
     if (message.isFree && runs.length > 1) return;
     // ⚑ whole-seat
-    if (link.peer.ahead.isEmpty) this.#keep({ ...seat, kind: message.isFree ? kindOf(link) : null });
+    if (link.peer.ahead.isEmpty) this.#keep({ ...writerId, kind: message.isFree ? kindOf(link) : null });
   }
 
   closed(link: Link): void {
@@ -90,9 +90,9 @@ export class Seats {
     if (this.#given.has(link)) return;
     this.#forgetOld();
     const own = this.#left.get(link.info?.node ?? '');
-    const seat = own ?? [...this.#left.values()].find((each) => isFor(each, link));
-    if (seat === undefined) this.#asking.add(link);
-    else this.#give(link, seat);
+    const writerId = own ?? [...this.#left.values()].find((each) => isFor(each, link));
+    if (writerId === undefined) this.#asking.add(link);
+    else this.#give(link, writerId);
   }
 
   /** ⚑ whole-seat: my clock has fallen back: what those who left their seats had seen may not all be in it any more. */
@@ -102,35 +102,35 @@ export class Seats {
     this.#fallCount = fallCount;
   }
 
-  #keep(seat: Left): void {
+  #keep(writerId: Left): void {
     this.#forgetOld();
     this.#core.count('seat: left');
-    this.#left.set(seat.node, seat);
-    for (const link of this.#asking) if (isFor(seat, link)) return this.#give(link, seat);
+    this.#left.set(writerId.node, writerId);
+    for (const link of this.#asking) if (isFor(writerId, link)) return this.#give(link, writerId);
     for (const node of this.#left.keys()) {
-      if (this.#left.size <= SEATS_MAX) break;
+      if (this.#left.size <= WRITER_IDS_MAX) break;
       this.#left.delete(node);
     }
   }
 
-  #give(link: Link, seat: Left): void {
+  #give(link: Link, writerId: Left): void {
     // ⚑ one-seat
-    this.#left.delete(seat.node);
+    this.#left.delete(writerId.node);
     this.#asking.delete(link);
-    this.#given.set(link, seat);
-    const [node, actor] = [unhex(seat.node), fromByteString(seat.actor)];
+    this.#given.set(link, writerId);
+    const [node, actor] = [unhex(writerId.node), fromByteString(writerId.actor)];
     const { shard } = this.#core.engine;
     // ⚑ whole-seat
-    link.sayUntold(shard, this.#core.batch());
+    link.sayUnadvertised(shard, this.#core.batch());
     link.say({ type: 'seat', shard, node, actor }, this.#core.batch());
     this.#core.count('seat: given');
   }
 
-  #takeGiven(link: Link, { node, actor }: Seat): Left | null {
-    const seat = this.#given.get(link);
-    if (seat?.node !== node || seat.actor !== actor) return null;
+  #takeGiven(link: Link, { node, actor }: WriterId): Left | null {
+    const writerId = this.#given.get(link);
+    if (writerId?.node !== node || writerId.actor !== actor) return null;
     this.#given.delete(link);
-    return seat;
+    return writerId;
   }
 }
 

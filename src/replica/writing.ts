@@ -11,14 +11,14 @@ import type { Edit } from '../../crdts/engine.ts';
 import type { Path } from '../../crdts/path.ts';
 import { pushed } from '../../crdts/record.ts';
 import { HybridTime } from '../../crdts/timestamp.ts';
-import type { Seat } from '../cluster/identity.ts';
+import type { WriterId } from '../cluster/identity.ts';
 import type { Core, Now } from '../sync/core.ts';
 
 export interface WritingParts {
   readonly core: Core;
   readonly now: () => Now;
   /** Of a leaf: the seat that a member has given it, once; null: it has none. */
-  readonly takeSeat: () => Seat | null;
+  readonly takeWriterId: () => WriterId | null;
   /** An event was made here. */
   readonly written: (path: Path, dot: Dot) => void;
 }
@@ -58,12 +58,12 @@ export class Writing {
 
   /** Begins a run, if none has begun. */
   ensureActor(): void {
-    const { core, now, takeSeat } = this.#parts;
+    const { core, now, takeWriterId } = this.#parts;
     if (core.engine.actor !== null) return;
-    const seat = takeSeat();
-    if (seat === null) core.identity.begin((edit) => this.apply(edit), now().wallMs);
-    else core.identity.goOn(seat, (edit) => this.apply(edit), now().wallMs);
-    core.count(seat === null ? 'actor: begun' : 'actor: gone on');
+    const writerId = takeWriterId();
+    if (writerId === null) core.identity.begin((edit) => this.apply(edit), now().wallMs);
+    else core.identity.goOn(writerId, (edit) => this.apply(edit), now().wallMs);
+    core.count(writerId === null ? 'actor: begun' : 'actor: gone on');
   }
 
   /** Says again who this node is, as an event of its own. */

@@ -80,12 +80,16 @@ const codeOf = (cause: unknown): unknown => (cause as { code?: unknown } | undef
 /** Throws on, as what it is: damage of a page (`PageDamaged`), too many readers (`Overloaded`), or what LMDB says. */
 export function readFailure(dir: string, cause: unknown): unknown {
   const code = codeOf(cause);
-  if (DAMAGES.has(code)) return pageDamaged(dir, cause);
+  if (DAMAGES.has(code)) return corruptPageError(dir, cause);
   return code === READERS_FULL ? tooManyReaders(dir, cause) : cause;
 }
 
 /** `facts`: which keys of the storage, `start` and `end`, where that is known. */
-export function pageDamaged(dir: string, cause?: unknown, facts: Readonly<Record<string, unknown>> = {}): HearsayError {
+export function corruptPageError(
+  dir: string,
+  cause?: unknown,
+  facts: Readonly<Record<string, unknown>> = {},
+): HearsayError {
   const why = cause === undefined ? '' : ` (${messageOf(cause)})`;
   const text =
     `The disk has damaged pages of the file of the store in ${dir}${why}: some records cannot be read. Look at the disk, stop the node, and ` +
@@ -131,7 +135,7 @@ export function unreadable(dir: string, cause: unknown): HearsayError {
 }
 
 /** A frame of the log was on the disk, and is not what was written any more. */
-export function logDamaged(dir: string): HearsayError {
+export function corruptLogError(dir: string): HearsayError {
   const text =
     `The disk has damaged the log of the store in ${dir}: some of what was written last cannot be read. Look at the disk, and let ` +
     '"hearsay compact --salvage" keep all that can be; members then send the rest.';

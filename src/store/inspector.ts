@@ -53,7 +53,7 @@ import { decodePosition, encodePosition } from '../replica/feed.ts';
 export interface InspectorHost {
   subject(): Subject;
   /** What `read` gives once it is durable, at a moment when everything is sealed. */
-  sealed<Value>(read: () => Value): Promise<Value>;
+  batchClosed<Value>(read: () => Value): Promise<Value>;
   /** All that was written before, at one instant; to be released. */
   snapshot(): Promise<Snapshot>;
   /** Lets members send again what is damaged. Throws `RepairNeedsPeer`, and `StorageReadOnly` where no node runs. */
@@ -121,13 +121,13 @@ export class Inspector {
   /** What each delete and reset is remembered for, and for whom. */
   async pending(options: PageOptions = {}): Promise<PendingDeletes> {
     checkPage(options);
-    return this.#host.sealed(() => pending(this.#host.subject(), options));
+    return this.#host.batchClosed(() => pending(this.#host.subject(), options));
   }
 
   /** What this store has seen, by actor and node. */
   async clock(options: PageOptions = {}): Promise<ClockAnswer> {
     checkPage(options);
-    return this.#host.sealed(() => {
+    return this.#host.batchClosed(() => {
       const subject = this.#host.subject();
       const clock = toBase64Url(encodePosition(subject.engine.clock));
       return { clock, ...clockReport(subject, options) };
@@ -274,7 +274,7 @@ export class Inspector {
     const items: unknown[] = [];
     for (let left = limit, from = after; ; ) {
       const part = { after: from, limit: Math.min(left, PART_MAX) };
-      const answer = await this.#host.sealed(() => read(part, budget));
+      const answer = await this.#host.batchClosed(() => read(part, budget));
       items.push(...answer.items);
       left -= part.limit;
       if (answer.next === null || left === 0 || budget.isSpent) return { ...answer, items };
@@ -286,7 +286,7 @@ export class Inspector {
   async #slowly<Result>(work: Generator<void, Result>, signal: AbortSignal | undefined): Promise<Result> {
     const result = await inTurns(work, signal);
     // What was read before is durable no later than this.
-    return this.#host.sealed(() => result);
+    return this.#host.batchClosed(() => result);
   }
 }
 

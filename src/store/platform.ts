@@ -54,7 +54,7 @@ export interface Served {
 /** Why something was turned away at the port: the names that transport/ws.ts counts under. */
 export type PortRefusal = 'garbage' | 'handshake' | 'subprotocol' | 'origin' | 'tooMany' | 'badMessage';
 
-export interface Surroundings {
+export interface Platform {
   readonly config: Config;
   /** The store closes it. */
   readonly storage: Storage;

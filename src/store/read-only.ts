@@ -86,7 +86,7 @@ export class ReadOnlyStore extends Handles<never> {
     this.#replica = replica;
     this.#inspector = new Inspector({
       subject: () => ({ ...replica.subject(now()), told: null }),
-      sealed: async (read) => read(),
+      batchClosed: async (read) => read(),
       snapshot: async () => storage.snapshot(),
       repair: () => {
         throw refusal(dir);

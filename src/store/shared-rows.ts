@@ -27,12 +27,12 @@ export class SharedRows implements FeedSource {
     return this.#source.clock;
   }
 
-  untoldUpTo(actor: Actor): number {
-    return this.#source.untoldUpTo(actor);
+  unadvertisedUpTo(actor: Actor): number {
+    return this.#source.unadvertisedUpTo(actor);
   }
 
-  get hasResidue(): boolean {
-    return this.#source.hasResidue;
+  get hasCausalContext(): boolean {
+    return this.#source.hasCausalContext;
   }
 
   /** Calls `action`, which must not write: rows that are read meanwhile are read once. */

@@ -32,7 +32,7 @@ import { checkScope, type Scope } from '../node/scope.ts';
 import { latest } from './latest.ts';
 import { Sessions } from './sessions.ts';
 import { type LeafStatus, Standing } from './standing.ts';
-import type { PortRefusal, Served, Surroundings } from './platform.ts';
+import type { PortRefusal, Served, Platform } from './platform.ts';
 import { type Demand, StoreHost } from './store-host.ts';
 import { checkWait, checkWriteOptions, Session, View, type WriteOptions } from './view.ts';
 import type { Watch, WatchOptions } from './watch.ts';
@@ -136,7 +136,7 @@ const FIRST_KEY: Path = '\x02';
  * `Write` is returned that can be awaited until it is on disk.
  */
 export class Store extends Handles<Write> {
-  readonly #surroundings: Surroundings;
+  readonly #platform: Platform;
   readonly #config: Config;
   readonly #storage: Storage;
   readonly #engine: Engine;
@@ -160,12 +160,12 @@ export class Store extends Handles<Write> {
   /**
    * Not for users: see `open`. Resolves when it can be read and written. Takes over the storage; after a throw nothing is held.
    */
-  static async begin(surroundings: Surroundings): Promise<Store> {
+  static async begin(platform: Platform): Promise<Store> {
     let store: Store;
     try {
-      store = new Store(surroundings);
+      store = new Store(platform);
     } catch (error) {
-      await surroundings.storage.close();
+      await platform.storage.close();
       throw error;
     }
     try {
@@ -177,8 +177,8 @@ export class Store extends Handles<Write> {
     return store;
   }
 
-  private constructor(surroundings: Surroundings) {
-    const { config, storage, hash, randomBytes, memberParts, founding, spans } = surroundings;
+  private constructor(platform: Platform) {
+    const { config, storage, hash, randomBytes, memberParts, founding, spans } = platform;
     const { name, role, interests, cluster, token, pace, detector, journal, logger } = config;
     const replica = new Replica({
       store: storage,
@@ -197,7 +197,7 @@ export class Store extends Handles<Write> {
       pace,
       detector,
       journal: journal ?? undefined,
-      isFleeting: config.storage === 'memory',
+      isEphemeral: config.storage === 'memory',
     });
     const node = new Node({
       storage,
@@ -205,18 +205,18 @@ export class Store extends Handles<Write> {
       logger,
       spans,
       events: {
-        sealed: (changed) => this.#watches.sealed(changed),
+        batchClosed: (changed) => this.#watches.batchClosed(changed),
         moved: () => this.#moved(),
         members: () => this.#peers?.membersChanged(),
         presence: (word) => this.#emitter.emitSafely('presence', word),
-        verdict: (peer, state) => this.#peers?.suspected(peer, state !== 'alive'),
+        livenessState: (peer, state) => this.#peers?.suspected(peer, state !== 'alive'),
         failed: (error, lostCount) => this.#failed(error, lostCount),
       },
     });
     const host = new StoreHost(node, replica, config.consistency);
     super(host);
-    surroundings.hosted?.(host, node);
-    this.#surroundings = surroundings;
+    platform.hosted?.(host, node);
+    this.#platform = platform;
     this.#config = config;
     this.#storage = storage;
     this.#engine = replica.engine;
@@ -224,9 +224,9 @@ export class Store extends Handles<Write> {
     this.#node = node;
     this.#host = host;
     this.#watches = new Watches(node, replica.engine);
-    this.#inspector = surroundings.inspector({
+    this.#inspector = platform.inspector({
       subject: () => node.subject(),
-      sealed: (read) => node.sealed(read),
+      batchClosed: (read) => node.batchClosed(read),
       snapshot: () => this.#snapshot(),
       repair: () => node.change((core, at) => core.repair(at)),
       isDoubtful: () => node.isDoubtful,
@@ -238,13 +238,13 @@ export class Store extends Handles<Write> {
       ready: (options) => this.ready(options),
       isReady: () => this.isReady,
     });
-    this.#peers = surroundings.network({
+    this.#peers = platform.network({
       config,
       node,
       stranger: (sighting) => this.#emitter.emit('stranger', sighting),
     });
-    this.#standing = new Standing(config, node, surroundings.memory);
-    this.#export = surroundings.exporter(() => this.#observe());
+    this.#standing = new Standing(config, node, platform.memory);
+    this.#export = platform.exporter(() => this.#observe());
   }
 
   /** Makes what the replica wrote at its beginning durable, listens and dials. */
@@ -256,7 +256,7 @@ export class Store extends Handles<Write> {
     this.#peers.start();
     await this.#node.flush();
     if (where !== null) {
-      this.#served = await this.#surroundings.serve({
+      this.#served = await this.#platform.serve({
         store: this,
         node: this.#node,
         metrics: () => this.metrics(),
@@ -431,7 +431,7 @@ export class Store extends Handles<Write> {
    *     await pipeline(store.backup({ since: await backupSince('monday.backup') }), createWriteStream('tuesday.backup'));
    */
   async *backup(options: BackupOptions = {}): AsyncGenerator<Uint8Array, void> {
-    const backupOf = this.#surroundings.backup(options);
+    const backupOf = this.#platform.backup(options);
     const snapshot = await this.#snapshot();
     try {
       yield* backupOf(snapshot);
@@ -540,7 +540,7 @@ export class Store extends Handles<Write> {
    */
   async createToken({ name, mode, prefixes = [''], expiresMs = null }: TokenOptions): Promise<string> {
     this.#refuseWhenOver();
-    const token = this.#surroundings.createToken({ mode, prefixes, expiresMs });
+    const token = this.#platform.createToken({ mode, prefixes, expiresMs });
     this.#node.change((replica, at) => replica.noteToken({ ...token.claims, name, createdMs: at.wallMs }, at));
     await this.#node.flush();
     return token.text();
@@ -686,7 +686,7 @@ export class Store extends Handles<Write> {
     this.#stop(error);
     const raised = new HearsayError(error.code, error.message, { ...error.facts, lost: lostCount }, error.cause);
     if (this.#emitter.count('error') > 0) this.#emitter.emit('error', raised);
-    else this.#surroundings.warn(raised);
+    else this.#platform.warn(raised);
   }
 
   /** No more dialling, and an end to what waits. */

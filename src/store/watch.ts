@@ -6,7 +6,7 @@
  * at moments when everything is sealed, so that a page can wait for the one commit that makes all of it durable.
  */
 import { readStored } from '../../crdts/corruption.ts';
-import { isDamage } from '../../crdts/engine.ts';
+import { isCorruptionError } from '../../crdts/engine.ts';
 import { HearsayError } from '../../crdts/error.ts';
 import { NO_BYTES } from '../../crdts/record.ts';
 import { keyRange, type ParsedPath, type Path, parsePath, type TypeName } from '../../crdts/path.ts';
@@ -18,7 +18,7 @@ import { soon } from '../system/timers.ts';
 import { fromBase64Url, toBase64Url } from '../system/base64url.ts';
 import { check, isCount } from '../node/checks.ts';
 import { WATCH_BUFFER_DEFAULT, WATCH_BUFFER_MAX } from '../node/limits.ts';
-import { placeOfDamaged } from '../inspect/place.ts';
+import { placeOfCorrupt } from '../inspect/place.ts';
 import { valueOf } from '../inspect/reading.ts';
 import { decodePosition, encodePosition, Feed, type FeedPage, type FeedSource } from '../replica/feed.ts';
 
@@ -79,7 +79,7 @@ const PAGE_BYTES = 256 * 1024;
 export interface WatchHost {
   readonly source: FeedSource;
   /** As `Node.atSeal`. */
-  atSeal(callback: (commit: Commit) => void): void;
+  atBatchClose(callback: (commit: Commit) => void): void;
   nowMs(): number;
   /** The watch has ended. */
   ended(watch: Watch): void;
@@ -156,7 +156,7 @@ export class Watch implements AsyncIterableIterator<WatchItem, undefined> {
    * For the store: a batch was sealed, or there is none to seal. `changed`: its paths, or those whose time to live has ended;
    * null when there were too many to note.
    */
-  sealed(changed: readonly Path[] | null): void {
+  batchClosed(changed: readonly Path[] | null): void {
     if (changed === null) this.#feed.missed();
     else this.#feed.changed(changed);
     this.#read();
@@ -190,14 +190,14 @@ export class Watch implements AsyncIterableIterator<WatchItem, undefined> {
   #read(): void {
     if (this.#state !== 'open' || this.#isReading || this.#readers.length === 0 || !this.#feed.hasMore) return;
     this.#isReading = true;
-    this.#host.atSeal((commit) => {
+    this.#host.atBatchClose((commit) => {
       if (this.#state !== 'open') return;
       let items: WatchItem[];
       try {
         items = this.#itemsOf(this.#feed.read(PAGE_MAX, PAGE_BYTES));
       } catch (error) {
         // What cannot be read cannot be told; whoever resumes gets it once it has been fetched again.
-        if (error instanceof HearsayError && isDamage(error)) return this.fail(error);
+        if (error instanceof HearsayError && isCorruptionError(error)) return this.fail(error);
         throw error;
       }
       if (commit.isDurable) this.#deliver(items);
@@ -299,7 +299,7 @@ function placeIn(path: Path): ParsedPath {
   try {
     return parsePath(path);
   } catch {
-    return { ...placeOfDamaged(path), fields: [] };
+    return { ...placeOfCorrupt(path), fields: [] };
   }
 }
 

@@ -16,26 +16,26 @@ import { Watch, type WatchHost, type WatchOptions } from './watch.ts';
 /** Times to live that are told of at once when they end: as many as a watch remembers by default. Others wait for the removal. */
 const EXPIRED_MAX = 1_024;
 
-export type Sealing = Pick<Node, 'atSeal'>;
+export type BatchClosing = Pick<Node, 'atBatchClose'>;
 
 /** What is watched: the engine of a node, or one that is kept like it. */
 export type Watched = FeedSource & Pick<Engine, 'expired'>;
 
 export class Watches {
-  readonly #node: Sealing;
+  readonly #node: BatchClosing;
   readonly #engine: Watched;
   readonly #rows: SharedRows;
   readonly #host: WatchHost;
   readonly #watches = new Set<Watch>();
   readonly #expiries = new ExpiryClock((afterMs, nowMs) => this.#tellExpired(afterMs, nowMs));
 
-  constructor(node: Sealing, engine: Watched) {
+  constructor(node: BatchClosing, engine: Watched) {
     this.#node = node;
     this.#engine = engine;
     this.#rows = new SharedRows(engine);
     this.#host = {
       source: this.#rows,
-      atSeal: (callback) => node.atSeal(callback),
+      atBatchClose: (callback) => node.atBatchClose(callback),
       nowMs: Date.now,
       ended: (watch) => this.#ended(watch),
     };
@@ -51,7 +51,8 @@ export class Watches {
     if (options.signal?.aborted === true) return watch;
     this.#watches.add(watch);
     this.#expiries.start();
-    if (isResumed(options)) this.#node.atSeal(() => watch.sealed(this.#engine.expired(Date.now(), EXPIRED_MAX)));
+    if (isResumed(options))
+      this.#node.atBatchClose(() => watch.batchClosed(this.#engine.expired(Date.now(), EXPIRED_MAX)));
     return watch;
   }
 
@@ -61,18 +62,18 @@ export class Watches {
   }
 
   /** These paths have changed; null: too many to note. */
-  sealed(changed: readonly Path[] | null): void {
+  batchClosed(changed: readonly Path[] | null): void {
     if (this.#watches.size === 0) return;
     const paths = changed && [...new Set(changed)];
     this.#rows.during(() => {
-      for (const watch of [...this.#watches]) watch.sealed(paths);
+      for (const watch of [...this.#watches]) watch.batchClosed(paths);
     });
   }
 
   #tellExpired(afterMs: number, nowMs: number): void {
-    this.#node.atSeal(() => {
+    this.#node.atBatchClose(() => {
       const paths = this.#engine.expired(nowMs, EXPIRED_MAX, afterMs);
-      if (paths.length > 0) this.sealed(paths);
+      if (paths.length > 0) this.batchClosed(paths);
     });
   }
 

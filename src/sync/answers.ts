@@ -92,18 +92,18 @@ export class Answers {
     const { behind } = this.#link.peer;
     const start = answer.at;
     // In sync there is nothing to find.
-    if (behind.isEmpty && !engine.hasResidue) {
+    if (behind.isEmpty && !engine.hasCausalContext) {
       answer.at = answer.end;
       return 0;
     }
-    const alive = isBelow(behind, engine.floors) ? new Clock() : null;
+    const alive = isBelow(behind, engine.watermarks) ? new Clock() : null;
     const records: SentRecord[] = [];
     let bytes = 0;
     let count = 0;
     let isAtEnd = true;
     for (const [path, row] of engine.rows(start, answer.end)) {
       const isNeeded =
-        (engine.residueOf(row, path) !== null || !this.#hasAll(row, alive === null)) && this.#link.wants(path);
+        (engine.causalContextOf(row, path) !== null || !this.#hasAll(row, alive === null)) && this.#link.wants(path);
       const record = isNeeded ? this.#outbox.recordOf(path, row) : null;
       if (record !== null) bytes += sizeOf(record);
       const isFull = count >= rowsMax || (bytes > this.#link.recordsBytes && records.length > 0);
@@ -154,9 +154,9 @@ export class Answers {
     this.#answers.shift();
     this.#link.answered(answer.bytes);
     if (answer.request === null) return;
-    const told = this.#link.takeUntold(nowMs);
+    const advertised = this.#link.takeUnadvertised(nowMs);
     const { shard } = this.#core.engine;
-    this.#link.say({ type: 'fetched', shard, told, request: answer.request }, this.#core.batch());
+    this.#link.say({ type: 'fetched', shard, told: advertised, request: answer.request }, this.#core.batch());
     this.#core.count('read: answered');
   }
 }

@@ -30,11 +30,11 @@ const ACTOR_INTERVALS_MAX = 20_000;
  * Residue to which a leaf may add, about 11 bytes an interval: all of it is written again whenever some of it changes. Also
  * what a leaf may have seen that this member has not.
  */
-const RESIDUE_INTERVALS_MAX = 10_000;
+const CAUSAL_CONTEXT_INTERVALS_MAX = 10_000;
 /** What a round of a leaf tells of piece by piece is in the end its clock: so many runs without gaps are in the largest. */
 const SCOPES_INTERVALS_MAX = LEAF_CLOCK_BYTES_MAX / 10;
 /** What a leaf's records may always have: events that were under way when it moved from one member to the next. */
-const RESIDUE_INTERVALS_FREE = 100;
+const CAUSAL_CONTEXT_INTERVALS_FREE = 100;
 
 /**
  * Gaps between what this member has seen and what its leaves have, of all of them: 16 bytes each for as long as the links last, and some
@@ -66,7 +66,7 @@ export function readWholeClock({ rights }: Link, bytes: Uint8Array): Clock {
 
 /** The peer has told of its clock. Throws `ClockTooLarge` when a leaf has seen too much that is unknown here. */
 export function checkAhead({ rights, peer }: Link): void {
-  if (rights !== null && peer.ahead.intervalCount > RESIDUE_INTERVALS_MAX) throw clockTooLarge();
+  if (rights !== null && peer.ahead.intervalCount > CAUSAL_CONTEXT_INTERVALS_MAX) throw clockTooLarge();
 }
 
 /** The peer has told of its whole clock. Throws `ClockTooLarge` when those of all leaves are too much together. */
@@ -85,16 +85,16 @@ export function checkScopes(scopes: Clock): void {
 }
 
 /** Before a leaf's records are taken. Throws `ClockTooLarge` when too much residue would come of them. */
-export function checkResidue(engine: Engine, { peer }: Link, records: readonly SentRecord[]): void {
-  const residue = peer.ahead.clone();
+export function checkCausalContext(engine: Engine, { peer }: Link, records: readonly SentRecord[]): void {
+  const causalContext = peer.ahead.clone();
   for (const record of records) {
-    for (const part of [record.residue, engine.residueOf(engine.read(record.path), record.path)])
-      if (part !== null) residue.addAll(part);
+    for (const part of [record.causalContext, engine.causalContextOf(engine.read(record.path), record.path)])
+      if (part !== null) causalContext.addAll(part);
   }
-  residue.removeAll(engine.clock);
-  if (residue.intervalCount <= RESIDUE_INTERVALS_FREE) return;
-  residue.addAll(engine.residue);
-  if (residue.intervalCount > RESIDUE_INTERVALS_MAX) throw clockTooLarge();
+  causalContext.removeAll(engine.clock);
+  if (causalContext.intervalCount <= CAUSAL_CONTEXT_INTERVALS_FREE) return;
+  causalContext.addAll(engine.causalContext);
+  if (causalContext.intervalCount > CAUSAL_CONTEXT_INTERVALS_MAX) throw clockTooLarge();
 }
 
 const clockTooLarge = (): HearsayError =>

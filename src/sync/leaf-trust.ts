@@ -18,7 +18,7 @@ import { isEstablished } from '../cluster/membership.ts';
 import { MESSAGE_BYTES_MAX } from '../protocol/messages.ts';
 import type { Core } from './core.ts';
 import { isBelow } from './watermarks.ts';
-import { checkResidue, checkScopes, LEAF_CLOCK_BYTES_MAX } from './leaf-clocks.ts';
+import { checkCausalContext, checkScopes, LEAF_CLOCK_BYTES_MAX } from './leaf-clocks.ts';
 import type { Link } from './link.ts';
 import type { Trust } from './trust.ts';
 
@@ -33,7 +33,7 @@ const LEAF_RECORD_BYTES_MAX = MESSAGE_BYTES_MAX / 2;
 const WALK_DOTS = 2_000;
 
 export class LeafTrust implements Trust {
-  readonly residueBytesMax = LEAF_CLOCK_BYTES_MAX;
+  readonly causalContextBytesMax = LEAF_CLOCK_BYTES_MAX;
   readonly #core: Core;
   readonly #link: Link;
   readonly #rights: LeafRights;
@@ -66,7 +66,7 @@ export class LeafTrust implements Trust {
 
   checkRecords(records: readonly SentRecord[]): void {
     for (const record of records) this.#rights.check(record);
-    checkResidue(this.#core.engine, this.#link, records);
+    checkCausalContext(this.#core.engine, this.#link, records);
   }
 
   join(records: readonly SentRecord[]): void {
@@ -78,7 +78,7 @@ export class LeafTrust implements Trust {
     engine.receive(others, peer, peer.ahead);
     if (operations.length === 0) return;
     // ⚑ leaf-names: a leaf is sent no operations of others: by its whole clock, or residue, it would make members forget them.
-    const bare = operations.map(({ path, entries }) => ({ path, entries, residue: null }));
+    const bare = operations.map(({ path, entries }) => ({ path, entries, causalContext: null }));
     engine.receive(bare, this.#rights.ownIn(peer), this.#rights.ownOf(peer.ahead));
   }
 
@@ -117,11 +117,11 @@ export class LeafTrust implements Trust {
   }
 
   /** Of a leaf, those of its own actors: by now its node record is here, which says who they are. */
-  floorsOf(floors: Clock): Clock {
-    const { earlyFloors } = this.#link;
-    if (earlyFloors !== null) floors.addAll(earlyFloors);
-    this.#link.earlyFloors = null;
-    return this.#rights.ownOf(floors);
+  watermarksOf(watermarks: Clock): Clock {
+    const { earlyWatermarks } = this.#link;
+    if (earlyWatermarks !== null) watermarks.addAll(earlyWatermarks);
+    this.#link.earlyWatermarks = null;
+    return this.#rights.ownOf(watermarks);
   }
 
   mayComplete(target: Clock, isSlow: boolean): boolean {
@@ -136,7 +136,7 @@ export class LeafTrust implements Trust {
 
   /** ⚑ leaf-ahead: true when the leaf has dropped ghosts that I lack, and events that they may have replaced can still come to me. */
   #isAhead(target: Clock, isSlow: boolean): boolean {
-    if (!isBelow(target, this.#core.engine.floors)) return false;
+    if (!isBelow(target, this.#core.engine.watermarks)) return false;
     // If it is not slow, the leaf believes that an earlier round was completed, and says nothing of what is dead.
     return !isSlow || this.#canMoreCome(target);
   }

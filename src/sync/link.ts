@@ -116,17 +116,17 @@ export class Link {
   /** The peer has asked its question, so it has a clock of mine to add to: from here on it may be sent data. */
   isAsked = false;
   /** Dots that I have learned and not told this peer, nor had from it. */
-  readonly untold = new Clock();
-  readonly untoldFloors = new Clock();
+  readonly unadvertised = new Clock();
+  readonly unadvertisedWatermarks = new Clock();
   /** What it was told last of whom I hear (linked.ts). */
-  toldLinked = '';
+  advertisedLinked = '';
 
   /** What the peer has proven before its hello; null: nothing was asked for. */
   readonly proven: Proven | null;
   /** What the peer may do, when it is a leaf. */
   rights: LeafRights | null = null;
   /** Floors that a leaf told before it was known which actors are its own. */
-  earlyFloors: Clock | null = null;
+  earlyWatermarks: Clock | null = null;
   /** Of a leaf: events of others that it has seen, and that its last round has not brought. They have to come from members. */
   notToCome: Clock | null = null;
   /** The last message of the peer of which something was refused. */
@@ -141,7 +141,7 @@ export class Link {
   heardMs: number;
   beatMs: number;
   checkMs: number;
-  toldMs: number;
+  advertisedMs: number;
   skewMs: number | null = null;
   /** What the peer's wall clock is ahead of my monotonic one, as it said last. */
   wallAheadMs = Number.NaN;
@@ -195,7 +195,7 @@ export class Link {
     this.heardMs = nowMs;
     this.beatMs = nowMs;
     this.checkMs = nowMs;
-    this.toldMs = nowMs;
+    this.advertisedMs = nowMs;
   }
 
   /** What the peer has and this side lacks, as far as it is the peer that will bring it. */
@@ -281,21 +281,21 @@ export class Link {
 
   /** All messages up to number `upTo` are taken in, and durable with `batch`; refused: something of that last one was not. */
   acknowledge(shard: number, upTo: number, refused: boolean, batch: number): void {
-    const toldCount = this.untold.intervalCount + (this.#queue.at(-1)?.ack?.told.intervalCount ?? 0);
-    if (toldCount > ACK_INTERVALS_MAX) this.sayUntold(shard, batch);
+    const advertisedCount = this.unadvertised.intervalCount + (this.#queue.at(-1)?.ack?.told.intervalCount ?? 0);
+    if (advertisedCount > ACK_INTERVALS_MAX) this.sayUnadvertised(shard, batch);
     const last = this.#queue.at(-1);
     const ack = last?.batch === batch ? last.ack : null;
     if (ack !== null && !ack.refused && !refused) {
       ack.upTo = upTo;
       ack.taken = this.taken;
-      ack.told.addAll(this.untold);
+      ack.told.addAll(this.unadvertised);
     } else {
       const number = ++this.#said;
       const { taken } = this;
-      const acknowledgement = { number, taken, shard, upTo, told: this.untold.clone(), refused };
+      const acknowledgement = { number, taken, shard, upTo, told: this.unadvertised.clone(), refused };
       this.#enqueue({ bytes: null, ack: acknowledgement, batch, number, isData: false });
     }
-    this.untold.clear();
+    this.unadvertised.clear();
   }
 
   /** Bytes of records that were taken in from the peer, and wait for the disk here. */
@@ -462,18 +462,18 @@ export class Link {
   }
 
   /** Tells the peer what it was not told of my clock, if there is anything. */
-  sayUntold(shard: number, batch: number, nowMs = this.toldMs): void {
-    if (!this.untold.isEmpty) this.say({ type: 'told', shard, told: this.takeUntold(nowMs) }, batch);
+  sayUnadvertised(shard: number, batch: number, nowMs = this.advertisedMs): void {
+    if (!this.unadvertised.isEmpty) this.say({ type: 'told', shard, told: this.takeUnadvertised(nowMs) }, batch);
   }
 
   /** What was learned since this was last asked, encoded; it counts as told from now on. */
-  takeUntold(nowMs: number): Uint8Array {
-    this.toldMs = nowMs;
-    return this.#take(this.untold);
+  takeUnadvertised(nowMs: number): Uint8Array {
+    this.advertisedMs = nowMs;
+    return this.#take(this.unadvertised);
   }
 
-  takeUntoldFloors(): Uint8Array {
-    return this.#take(this.untoldFloors);
+  takeUnadvertisedWatermarks(): Uint8Array {
+    return this.#take(this.unadvertisedWatermarks);
   }
 
   #take(clock: Clock): Uint8Array {

@@ -15,7 +15,7 @@ export function tellLinked({ links, identity }: Core, suspects: readonly string[
   const members = isAll ? [] : heard;
   const word = members.join('');
   for (const link of withMembers) {
-    if (link.toldLinked !== word) link.sayNow({ type: 'linked', members: writeIds(members, LINKED_MAX) });
-    link.toldLinked = word;
+    if (link.advertisedLinked !== word) link.sayNow({ type: 'linked', members: writeIds(members, LINKED_MAX) });
+    link.advertisedLinked = word;
   }
 }

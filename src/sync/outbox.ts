@@ -14,7 +14,7 @@
 import { Writer } from '../../crdts/bytes.ts';
 import { documentsAt } from '../../crdts/chunk-path.ts';
 import { Clock, dotCountOf } from '../../crdts/clock.ts';
-import { isDamage } from '../../crdts/engine.ts';
+import { isCorruptionError } from '../../crdts/engine.ts';
 import { endOfPrefix, type Path } from '../../crdts/path.ts';
 import { type Entry, NO_BYTES, pushed, type Row, type SentRecord, writeRecords } from '../../crdts/record.ts';
 import { FRAME_BYTES_MAX, type Message, MESSAGE_BYTES_MAX, WINDOW_BYTES_MAX } from '../protocol/messages.ts';
@@ -97,7 +97,7 @@ export class Outbox {
       if (!peer.has(entry.actor, entry.n)) entries = pushed(entries, entry);
       else if (entry.kind === 'live') entries.push(omitted(entry));
     }
-    return { path, entries, residue: this.#core.engine.residueOf(row, path) };
+    return { path, entries, causalContext: this.#core.engine.causalContextOf(row, path) };
   }
 
   /** ⚑ one-instant: called in the same synchronous step in which the records were read. */
@@ -124,7 +124,7 @@ export class Outbox {
             all.set(path, this.recordOf(path, row));
       } catch (error) {
         // Of what the disk has damaged nobody can be told.
-        if (!isDamage(error)) throw error;
+        if (!isCorruptionError(error)) throw error;
       }
     }
     return [...all.values()];
@@ -140,12 +140,12 @@ export class Outbox {
   #sendPortion(records: readonly SentRecord[], nowMs: number, isPush: boolean): void {
     const { shard } = this.#core.engine;
     writeRecords(writer.reset(), records);
-    const told = this.#link.takeUntold(nowMs);
+    const advertised = this.#link.takeUnadvertised(nowMs);
     const dots = new Clock();
     for (const { entries } of records)
       for (const { kind, actor, n } of entries) if (kind !== 'omitted') dots.add(actor, n);
     this.dots.addAll(dots);
-    this.#say({ type: 'records', shard, told, records: writer.view() }, dots, isPush, null);
+    this.#say({ type: 'records', shard, told: advertised, records: writer.view() }, dots, isPush, null);
     for (const { path } of records) this.#onSent(path);
   }
 

@@ -150,7 +150,7 @@ export class Receiver {
   }
 
   #records(message: Records): void {
-    checkWeight(message.records, this.#trust.residueBytesMax);
+    checkWeight(message.records, this.#trust.causalContextBytesMax);
     const all = readRecords(new Reader(message.records), PATH_BYTES_MAX);
     let good = all.filter((record) => this.#isGood(record));
     const isRefused = good.length < all.length;
@@ -246,7 +246,7 @@ export class Receiver {
     const round = this.#round;
     const { engine } = this.#core;
     // In any case: the sender counts its floors as told. Floors that are too high make rounds slow, and nothing worse.
-    engine.raiseFloors(this.#trust.floorsOf(readClock(this.#link, message.floors)));
+    engine.raiseWatermarks(this.#trust.watermarksOf(readClock(this.#link, message.floors)));
     if (round === null || round.isSpoilt) {
       this.#core.count('round: complete ignored');
       this.#round = null;
@@ -287,7 +287,7 @@ export class Receiver {
   }
 
   #copies(message: Copies): void {
-    checkWeight(message.records, this.#trust.residueBytesMax);
+    checkWeight(message.records, this.#trust.causalContextBytesMax);
     const all = readRecords(new Reader(message.records), PATH_BYTES_MAX);
     const good = all.filter((record) => this.#isGood(record));
     this.#intake.arriving(good);

@@ -13,7 +13,7 @@ import type { PeerClock } from './peer-clock.ts';
 /** Events looked up at a time: the first that is owed ends the look. */
 const EVENTS_A_LOOK = 64;
 
-export class Dues {
+export class ReplicationBacklog {
   readonly #core: Core;
   /** What was found to be none of ours to give. An event stays where it is, so it stays so. */
   readonly #notOurs = new WeakMap<PeerClock, Clock>();

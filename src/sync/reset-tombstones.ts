@@ -86,7 +86,7 @@ interface Claim {
   readonly dropped: Map<string, Dot>;
 }
 
-export class Marks {
+export class ResetTombstones {
   readonly #core: Core;
   readonly #dropVouched: (mark: Dot) => void;
   readonly #waiting = new Map<string, Waiting>();
@@ -295,7 +295,7 @@ export class Marks {
     const { shard } = this.#core.engine;
     for (const link of this.#core.links.values()) {
       if (!link.isReady || link.info?.role !== 'member') continue;
-      link.say({ type: 'heard', shard, told: link.takeUntold(now.monoMs), heard }, this.#core.batch());
+      link.say({ type: 'heard', shard, told: link.takeUnadvertised(now.monoMs), heard }, this.#core.batch());
     }
   }
 

@@ -69,14 +69,14 @@ export function beginRound(core: Core, way: Way, target: Clock, changedMax: numb
   const { link, outbox } = way;
   const { engine, identity, role } = core;
   const actors = role === 'leaf' ? [...target.actors()].filter((actor) => identity.isOwn(actor)) : null;
-  const isSlow = isBelow(actors === null ? target : only(target, actors), engine.floors);
+  const isSlow = isBelow(actors === null ? target : only(target, actors), engine.watermarks);
   if (isSlow) core.count('round: slow');
   const round = new Round(core, way, target, isSlow, changedMax, now);
   core.count('round: begun');
   outbox.send({
     type: 'begin',
     shard: engine.shard,
-    told: link.takeUntold(now.monoMs),
+    told: link.takeUnadvertised(now.monoMs),
     slow: isSlow,
     acked: outbox.acked,
     actors: actors === null ? null : packActors(actors),
@@ -379,7 +379,7 @@ export class Round {
 
   #complete(): void {
     const { shard } = this.#core.engine;
-    this.#outbox.send({ type: 'complete', shard, floors: this.#link.takeUntoldFloors() }, this.target);
+    this.#outbox.send({ type: 'complete', shard, floors: this.#link.takeUnadvertisedWatermarks() }, this.target);
   }
 
   /** ⚑ accounted: the complete could not take effect: the peer holds these dots, and I have said nothing of them. Now I do. */

@@ -5,7 +5,7 @@ import type { SentRecord } from '../../crdts/record.ts';
 const ENTRY_BYTES = 32;
 
 /** About how long a record is in a message. */
-export const sizeOf = ({ path, entries, residue }: SentRecord): number =>
+export const sizeOf = ({ path, entries, causalContext }: SentRecord): number =>
   path.length +
   entries.reduce((sum, { body }) => sum + body.length + ENTRY_BYTES, 0) +
-  (residue === null ? 0 : 16 * residue.intervalCount);
+  (causalContext === null ? 0 : 16 * causalContext.intervalCount);

@@ -5,19 +5,19 @@
  */
 import type { Clock } from '../../crdts/clock.ts';
 import type { Core } from './core.ts';
-import type { Dues } from './replication-backlog.ts';
+import type { ReplicationBacklog } from './replication-backlog.ts';
 import type { Link } from './link.ts';
 
 export class SyncMark {
   readonly #core: Core;
-  readonly #dues: Dues;
+  readonly #replicationBacklog: ReplicationBacklog;
   readonly #mine: Clock;
   /** What each peer had and this replica lacked, when it was first asked about. */
   readonly #theirs = new Map<Link, Clock>();
 
-  constructor(core: Core, dues: Dues) {
+  constructor(core: Core, replicationBacklog: ReplicationBacklog) {
     this.#core = core;
-    this.#dues = dues;
+    this.#replicationBacklog = replicationBacklog;
     this.#mine = core.engine.clock.clone();
   }
 
@@ -34,6 +34,6 @@ export class SyncMark {
     this.#theirs.set(link, theirs);
     const { clock } = this.#core.engine;
     const isHere = clock.contains(theirs) || link.notToCome?.contains(theirs.minus(clock)) === true;
-    return isHere && this.#dues.arePaid(link, this.#mine);
+    return isHere && this.#replicationBacklog.arePaid(link, this.#mine);
   }
 }

@@ -17,13 +17,13 @@ import type { Path } from '../../crdts/path.ts';
 import type { Entry, Row } from '../../crdts/record.ts';
 import type { Core, Now } from './core.ts';
 import { decodeClock, encodeClock, type Link } from './link.ts';
-import { type Grounds, isMark, Marks, type MarkWait } from './reset-tombstones.ts';
+import { type Grounds, isMark, ResetTombstones, type MarkWait } from './reset-tombstones.ts';
 import type { PeerClock } from './peer-clock.ts';
 
 /** Ghosts looked at in one sweep; the next goes on where it stopped. */
-const GHOSTS_A_SWEEP = 500;
+const TOMBSTONES_A_SWEEP = 500;
 /** Of which one is told at a time; versions that look at more in a sweep ask about so many. */
-const GHOSTS_A_QUESTION = 1_000;
+const TOMBSTONES_A_QUESTION = 1_000;
 
 /** One thing that a ghost is kept for. */
 export type Wait =
@@ -35,7 +35,7 @@ export type Wait =
   | { readonly for: 'word' }
   | MarkWait;
 
-interface HeldGhost {
+interface HeldTombstone {
   readonly path: Path;
   readonly row: Row;
   readonly entry: Entry;
@@ -47,28 +47,28 @@ export interface Other {
   readonly clock: PeerClock | undefined;
 }
 
-export interface GhostTally {
+export interface TombstoneTally {
   readonly kept: number;
   /** Those of them that some member does not know. */
   readonly blocked: number;
 }
 
-const NO_GHOSTS: GhostTally = { kept: 0, blocked: 0 };
+const NO_TOMBSTONES: TombstoneTally = { kept: 0, blocked: 0 };
 
-export class Ghosts {
-  readonly marks: Marks;
+export class Tombstones {
+  readonly marks: ResetTombstones;
   readonly #core: Core;
   /** The last known clock of each member that was ever connected in this run. */
   readonly #members = new Map<string, PeerClock>();
   #blockedBy: readonly string[] = [];
   #after: Dot | undefined;
   /** Of the look around that is under way, and of the last one. */
-  #tally: GhostTally = NO_GHOSTS;
-  #tallied: GhostTally = NO_GHOSTS;
+  #tally: TombstoneTally = NO_TOMBSTONES;
+  #tallied: TombstoneTally = NO_TOMBSTONES;
 
   constructor(core: Core) {
     this.#core = core;
-    this.marks = new Marks(core, (mark) => this.#dropVouched(mark));
+    this.marks = new ResetTombstones(core, (mark) => this.#dropVouched(mark));
   }
 
   closed(link: Link): void {
@@ -83,8 +83,8 @@ export class Ghosts {
   sweep(now: Now): boolean {
     const { engine, role } = this.#core;
     this.marks.listen();
-    const page = engine.ghosts(GHOSTS_A_SWEEP, this.#after);
-    this.#after = page.length < GHOSTS_A_SWEEP ? undefined : page.at(-1);
+    const page = engine.tombstones(TOMBSTONES_A_SWEEP, this.#after);
+    this.#after = page.length < TOMBSTONES_A_SWEEP ? undefined : page.at(-1);
     if (role === 'leaf') {
       this.#count(page.length, 0);
       this.#askStable(page);
@@ -95,10 +95,10 @@ export class Ghosts {
     const marks: Dot[] = [];
     let droppedCount = 0;
     let blockedCount = 0;
-    for (const ghost of page) {
-      if (!isKnownTo(others, ghost)) blockedCount++;
-      else if (this.#dropIfFree(ghost)) droppedCount++;
-      else if (this.#isMark(ghost)) marks.push(ghost);
+    for (const tombstone of page) {
+      if (!isKnownTo(others, tombstone)) blockedCount++;
+      else if (this.#dropIfFree(tombstone)) droppedCount++;
+      else if (this.#isMark(tombstone)) marks.push(tombstone);
     }
     this.#count(page.length - droppedCount, blockedCount);
     this.marks.askAbout(marks);
@@ -111,17 +111,17 @@ export class Ghosts {
     this.#tally = { kept: this.#tally.kept + kept, blocked: this.#tally.blocked + blocked };
     if (this.#after !== undefined) return;
     this.#tallied = this.#tally;
-    this.#tally = NO_GHOSTS;
+    this.#tally = NO_TOMBSTONES;
   }
 
   /** How many there are, and how many of them wait for a member: as of the last look at all of them. */
-  get tally(): GhostTally {
+  get tally(): TombstoneTally {
     return this.#tallied;
   }
 
   /** Members whose clock lacks a ghost of this look, or is not known. */
   #noteWhoBlocks(page: readonly Dot[], others: readonly Other[]): void {
-    const blocking = others.filter((other) => page.some((ghost) => !isKnownTo([other], ghost)));
+    const blocking = others.filter((other) => page.some((tombstone) => !isKnownTo([other], tombstone)));
     this.#blockedBy = blocking.map(({ node }) => node).sort();
   }
 
@@ -131,20 +131,20 @@ export class Ghosts {
   }
 
   /** What the ghost is kept for, as far as is known now; nothing: the next sweep drops it, or it is none. */
-  waitsOf(ghost: Dot, others: readonly Other[] = this.others()): Wait[] {
+  waitsOf(tombstone: Dot, others: readonly Other[] = this.others()): Wait[] {
     const { role } = this.#core;
-    const found = this.#find(ghost);
+    const found = this.#find(tombstone);
     if (found === null) return [];
     const waits: Wait[] = role === 'leaf' ? [{ for: 'word' }] : [];
     if (role === 'member')
       for (const other of others)
-        if (!isKnownTo([other], ghost))
+        if (!isKnownTo([other], tombstone))
           waits.push({ for: 'member', node: other.node, isMet: other.clock !== undefined });
     waits.push(...this.#waits(found, role === 'leaf' ? 'vouched' : 'looked at'));
     return waits;
   }
 
-  #find({ actor, n }: Dot): HeldGhost | null {
+  #find({ actor, n }: Dot): HeldTombstone | null {
     const { engine } = this.#core;
     const path = engine.pathOf(actor, n);
     if (path === null) return null;
@@ -154,12 +154,12 @@ export class Ghosts {
   }
 
   /** `ghost` is stable: drops it unless its record has residue, or it is a mark that still waits. */
-  #dropIfFree(ghost: Dot, grounds: Grounds = 'heard'): boolean {
-    const found = this.#find(ghost);
+  #dropIfFree(tombstone: Dot, grounds: Grounds = 'heard'): boolean {
+    const found = this.#find(tombstone);
     if (found === null) return false;
     const [wait] = this.#waits(found, grounds);
     if (wait !== undefined) return this.#keep(wait.for === 'residue' ? 'ghost: kept for residue' : 'ghost: mark kept');
-    this.#core.engine.dropGhost(ghost.actor, ghost.n, found.path, found.row);
+    this.#core.engine.dropTombstone(tombstone.actor, tombstone.n, found.path, found.row);
     this.marks.dropped(found.entry, grounds);
     this.#core.count('ghost: dropped');
     return true;
@@ -176,17 +176,17 @@ export class Ghosts {
   }
 
   /** What keeps a ghost that every member's clock contains; nothing: it is dropped. */
-  *#waits({ path, row, entry }: HeldGhost, grounds: Grounds): Generator<Wait> {
-    if (this.#core.engine.residueOf(row, path) !== null) yield { for: 'residue' };
+  *#waits({ path, row, entry }: HeldTombstone, grounds: Grounds): Generator<Wait> {
+    if (this.#core.engine.causalContextOf(row, path) !== null) yield { for: 'residue' };
     if (isMark(entry)) yield* this.marks.waits(row, entry, grounds);
   }
 
   // ---------------------------------------------------------------- asking a member
 
-  #askStable(ghosts: readonly Dot[]): void {
-    if (ghosts.length === 0) return;
+  #askStable(tombstones: readonly Dot[]): void {
+    if (tombstones.length === 0) return;
     const dots = new Clock();
-    for (const { actor, n } of ghosts) dots.add(actor, n);
+    for (const { actor, n } of tombstones) dots.add(actor, n);
     for (const link of this.#core.links.values()) {
       if (!link.isReady || link.info?.role !== 'member') continue;
       link.say({ type: 'ask-stable', shard: this.#core.engine.shard, dots: encodeClock(dots) }, this.#core.batch());
@@ -203,7 +203,7 @@ export class Ghosts {
     const others = this.others();
     let count = 0;
     for (const dot of dotsOf(decodeClock(dots))) {
-      if (++count > GHOSTS_A_QUESTION) break;
+      if (++count > TOMBSTONES_A_QUESTION) break;
       if (this.#core.engine.clock.has(dot.actor, dot.n) && isKnownTo(others, dot) && !this.#isKept(dot))
         stable.add(dot.actor, dot.n);
     }
@@ -227,7 +227,7 @@ export class Ghosts {
     const marks: Dot[] = [];
     let count = 0;
     for (const dot of dotsOf(decodeClock(dots))) {
-      if (++count > GHOSTS_A_QUESTION) break;
+      if (++count > TOMBSTONES_A_QUESTION) break;
       if (this.#isMark(dot)) marks.push(dot);
       else if (this.#core.role === 'leaf') this.#dropIfFree(dot);
     }

@@ -14,7 +14,7 @@ import { CLOCK_BYTES_MAX, type Link } from './link.ts';
 
 export interface Trust {
   /** Of the residue that comes with one record. */
-  readonly residueBytesMax: number;
+  readonly causalContextBytesMax: number;
   /** False: the record is refused, and the others of its message are not. */
   mayKeep(record: SentRecord): boolean;
   /** Before any of these records is taken. */
@@ -34,13 +34,13 @@ export interface Trust {
   /** The peer answers a read. */
   checkAnswer(): void;
   /** Of floors that the peer has told, those that are its own to tell. Called for each complete. */
-  floorsOf(floors: Clock): Clock;
+  watermarksOf(watermarks: Clock): Clock;
   /** Whether my clock may come to contain the target of a round. `isSlow`: the round said what is alive. */
   mayComplete(target: Clock, isSlow: boolean): boolean;
 }
 
 export class MemberTrust implements Trust {
-  readonly residueBytesMax = CLOCK_BYTES_MAX;
+  readonly causalContextBytesMax = CLOCK_BYTES_MAX;
   readonly #core: Core;
   readonly #link: Link;
 
@@ -62,8 +62,8 @@ export class MemberTrust implements Trust {
     return dead;
   }
 
-  floorsOf(floors: Clock): Clock {
-    return floors;
+  watermarksOf(watermarks: Clock): Clock {
+    return watermarks;
   }
 
   mayKeep(): boolean {

@@ -7,10 +7,10 @@
 import type { Clock } from '../../crdts/clock.ts';
 
 /** True when some dot of `missing` may have been a ghost that was dropped. */
-export function isBelow(missing: Clock, floors: Clock): boolean {
+export function isBelow(missing: Clock, watermarks: Clock): boolean {
   for (const actor of missing.actors()) {
     const first = missing.firstRun(actor, 0);
-    if (first !== null && first.from <= floors.max(actor)) return true;
+    if (first !== null && first.from <= watermarks.max(actor)) return true;
   }
   return false;
 }

@@ -20,7 +20,7 @@ const OMITTED = 2;
 const HAS_EXPIRY = 4;
 
 /** How many of them there are; 0 of what fits into a frame. Throws `Malformed` for more than `ITEMS_MAX`, and a residue of more than `residueBytesMax`. */
-export function checkWeight(bytes: Uint8Array, residueBytesMax: number): number {
+export function checkWeight(bytes: Uint8Array, causalContextBytesMax: number): number {
   if (bytes.length <= FRAME_BYTES_MAX) return 0;
   const reader = new Reader(bytes);
   let itemsLeft = ITEMS_MAX;
@@ -35,7 +35,7 @@ export function checkWeight(bytes: Uint8Array, residueBytesMax: number): number 
     skip(reader, reader.varint());
     const head = reader.varint();
     take(1 + Math.floor(head / 2));
-    if (head % 2 === 1) skipClock(reader, residueBytesMax);
+    if (head % 2 === 1) skipClock(reader, causalContextBytesMax);
     for (let left = Math.floor(head / 2); left > 0; left--) skipDot(reader);
   }
   return ITEMS_MAX - itemsLeft;

@@ -12,7 +12,7 @@ export class BatchSpan {
   }
 
   /** The batch was closed, and is on its way to the disk. */
-  sealed(): void {
+  batchClosed(): void {
     this.#commit = this.span.child('hearsay.commit');
   }
 

@@ -95,13 +95,13 @@ export class Cluster {
     this.disasters = new Disasters(this.processes, this.oracle);
     const { disasters, oracle, processes, tell, ways } = this;
     const membership = new Membership({ processes, oracle, disasters });
-    const isSealedAtOnce = options.sealMs === 0;
+    const isBatchClosedAtOnce = options.sealMs === 0;
     const writes = new Writes({
       processes,
       oracle,
       disasters,
       isTraced: options.isTraced === true,
-      isSealedAtOnce,
+      isBatchClosedAtOnce,
       tell,
     });
     this.membership = membership;
@@ -177,7 +177,7 @@ export class Cluster {
       }
     }
     for (const each of this.nodes) {
-      const dueMs = Math.min(each.tickAtMs, each.sealAtMs, each.syncAtMs);
+      const dueMs = Math.min(each.tickAtMs, each.batchCloseAtMs, each.syncAtMs);
       const wakeMs = Math.max(dueMs, each.pausedUntilMs);
       // After a pause the late timer comes before the messages that wait, which is the less favourable order.
       const isFirst = node === null && (direction === null || dueMs < wakeMs);
@@ -207,7 +207,9 @@ export class Cluster {
   get isCalm(): boolean {
     return (
       this.#redials.length === 0 &&
-      this.nodes.every(({ syncs, sealAtMs }) => syncs.length === 0 && sealAtMs === Number.POSITIVE_INFINITY) &&
+      this.nodes.every(
+        ({ syncs, batchCloseAtMs }) => syncs.length === 0 && batchCloseAtMs === Number.POSITIVE_INFINITY,
+      ) &&
       this.network.connections.every(({ ends }) => ends.every((end) => end.in.length === 0))
     );
   }
@@ -380,9 +382,9 @@ export class Cluster {
 }
 
 /** As a sealed link does, with a token for just what the leaf holds. */
-function provenBy({ core, role, index, granted, isFleeting }: SimulatedNode): Proven {
+function provenBy({ core, role, index, granted, isEphemeral }: SimulatedNode): Proven {
   const { node } = core as ReplicaCore;
   if (role === 'member') return { node, role };
-  const id = (isFleeting ? 0 : index).toString(16).padStart(16, '0');
+  const id = (isEphemeral ? 0 : index).toString(16).padStart(16, '0');
   return { node, role, grant: { id, mode: 'write', prefixes: [...granted], expiresMs: null } };
 }

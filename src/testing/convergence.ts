@@ -19,7 +19,7 @@
  * It cannot find that two things which are each right do not go together in the eyes of a user: that is what the
  * invariant is for.
  */
-import { isDamage } from '../../crdts/engine.ts';
+import { isCorruptionError } from '../../crdts/engine.ts';
 import { HearsayError } from '../../crdts/error.ts';
 import { type Path, parsePath } from '../../crdts/path.ts';
 import type { Storable, Value } from '../../crdts/value.ts';
@@ -244,7 +244,7 @@ function act<T extends Storable<T>>(
     ofApp(() => (actions[action.at] as Action)(store, new Random(Number(action.element))));
   } catch (error) {
     // Whoever reads or writes a damaged record is told so, and does it another time.
-    if (!cluster.disasters.hasRotted || !isDamage((error as SimulationFailure).cause)) throw error;
+    if (!cluster.disasters.hasRotted || !isCorruptionError((error as SimulationFailure).cause)) throw error;
   } finally {
     const written = [...store.end()].map(placeText).join(', ') || 'nothing';
     cluster.tell?.(`${at + 1}. ${node.name} does "${action.at}", which writes ${written}`);
@@ -279,10 +279,10 @@ function checkAgreement<T extends Storable<T>>(cluster: Cluster, { read, invaria
     const [one, two] = [first, other].map(({ name, value }) => `${name} reads ${textOf(value)}`);
     failure('NotConverged', `${one}, ${two}`);
   }
-  const verdict: unknown = ofApp(() => invariant?.(first.value));
-  refuse(verdict instanceof Promise, '`invariant` answers at once: a promise would hold, whatever comes of it');
-  if (verdict === false || typeof verdict === 'string') {
-    const what = verdict === false ? 'the invariant does not hold' : verdict;
+  const livenessState: unknown = ofApp(() => invariant?.(first.value));
+  refuse(livenessState instanceof Promise, '`invariant` answers at once: a promise would hold, whatever comes of it');
+  if (livenessState === false || typeof livenessState === 'string') {
+    const what = livenessState === false ? 'the invariant does not hold' : livenessState;
     failure('InvariantBroken', `${what}: all replicas read ${textOf(first.value)}`);
   }
 }

@@ -8,7 +8,7 @@ import type { Clock } from '../../crdts/clock.ts';
 import type { Cluster } from './cluster.ts';
 import { clockOn } from './disk-clocks.ts';
 import { failure } from './failure.ts';
-import { findingsOn, ghostsOf, latestExpiry, liveOn } from './oracle.ts';
+import { findingsOn, tombstonesOf, latestExpiry, liveOn } from './oracle.ts';
 import { checkLists, itemsAt } from './lists.ts';
 import type { SimulatedNode } from './simulated-node.ts';
 
@@ -30,14 +30,14 @@ const insidersOf = (cluster: Cluster): SimulatedNode[] =>
   cluster.nodes.filter((node) => !cluster.membership.isOut(node));
 
 /** Replicas whose batch is closed, so that their disk says all that they know. */
-const isSealed = (node: SimulatedNode): boolean => node.core !== null && !node.core.isDirty;
+const isBatchClosed = (node: SimulatedNode): boolean => node.core !== null && !node.core.isDirty;
 
 /** Whenever two members have equal clocks and no residue, their contents agree. */
 export function checkMidway(cluster: Cluster): void {
   if (cluster.disasters.hasRotted) return;
   const seen: { node: SimulatedNode; clock: Clock }[] = [];
   for (const node of cluster.nodes) {
-    if (!isMember(node) || !isSealed(node)) continue;
+    if (!isMember(node) || !isBatchClosed(node)) continue;
     const clock = clockOn(node.disk);
     const twin = seen.find((other) => other.clock.equals(clock));
     if (twin === undefined) seen.push({ node, clock });
@@ -161,11 +161,13 @@ function isHealed(cluster: Cluster): boolean {
  * which nobody can melt, and guards do not compare what has residue (src/repair/guard.ts).
  */
 function isBlindForGood(cluster: Cluster): boolean {
-  return mayKeepResidue(cluster) && insidersOf(cluster).some((node) => cluster.processes.statusOf(node).hasResidue);
+  return (
+    mayKeepCausalContext(cluster) && insidersOf(cluster).some((node) => cluster.processes.statusOf(node).hasResidue)
+  );
 }
 
 /** Members lost events with their disks; or one shrank to what it holds, and only a leaf knows what it had replaced. */
-const mayKeepResidue = ({ oracle, disasters, nodes }: Cluster): boolean =>
+const mayKeepCausalContext = ({ oracle, disasters, nodes }: Cluster): boolean =>
   oracle.hasExcuses || (disasters.hasRotted && nodes.some(({ role }) => role === 'leaf'));
 
 function describeUnsettled(cluster: Cluster): string {
@@ -187,11 +189,11 @@ export function checkFinal(cluster: Cluster): void {
   rest(cluster);
   checkContents(cluster);
   checkCounts(cluster);
-  checkVerdicts(cluster);
+  checkLiveness(cluster);
 }
 
 /** With nothing wrong any more, nobody is thought to be. */
-function checkVerdicts(cluster: Cluster): void {
+function checkLiveness(cluster: Cluster): void {
   const { heartbeatS } = cluster.detector;
   if (heartbeatS > 1 || cluster.disasters.hasCloned) return;
   cluster.run(3_000 * heartbeatS);
@@ -231,7 +233,7 @@ function checkContents(cluster: Cluster): void {
       if (own !== order) failure('OrdersDiffer', `${first.name} and ${node.name} have lists in another order`);
     }
     if (status.hasResidue) {
-      if (!mayKeepResidue(cluster)) failure('ResidueLeft', `${node.name} has residue after all is done`);
+      if (!mayKeepCausalContext(cluster)) failure('ResidueLeft', `${node.name} has residue after all is done`);
       continue;
     }
     fingerprint ??= status.fingerprint;
@@ -265,10 +267,10 @@ function forget(cluster: Cluster): void {
     ({ role, runCount }) => role === 'leaf' && (runCount > 1 || cluster.membership.hasLostMember),
   );
   // What was pushed by a node that was then removed is covered by events that nobody has any more.
-  const withResidue = !cluster.membership.hasLostMember;
+  const withCausalContext = !cluster.membership.hasLostMember;
   const left = (): number =>
     insidersOf(cluster).reduce(
-      (sum, { disk, role }) => sum + (role === 'member' ? ghostsOf(disk, withMarks, withResidue) : 0),
+      (sum, { disk, role }) => sum + (role === 'member' ? tombstonesOf(disk, withMarks, withCausalContext) : 0),
       0,
     );
   while (left() > 0) {

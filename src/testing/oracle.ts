@@ -39,9 +39,9 @@ export interface ProcessRun {
   readonly node: number;
   readonly name: string;
   /** The store ends with it. */
-  readonly isFleeting: boolean;
+  readonly isEphemeral: boolean;
   /** Batches closed, and batches that the replica was told are durable. */
-  sealed: number;
+  batchClosed: number;
   durable: number;
   /** The wall time of the call that is under way, for what expires. */
   wallMs: number;
@@ -74,11 +74,11 @@ export interface SimulatedEvent {
 const SHARD_BYTES = 2;
 const ROWS = `r${'\0'.repeat(SHARD_BYTES)}`;
 const ROWS_END = `r${'\0'.repeat(SHARD_BYTES - 1)}\x01`;
-const GHOSTS = `g${'\0'.repeat(SHARD_BYTES)}`;
-const GHOSTS_END = `g${'\0'.repeat(SHARD_BYTES - 1)}\x01`;
+const TOMBSTONES = `g${'\0'.repeat(SHARD_BYTES)}`;
+const TOMBSTONES_END = `g${'\0'.repeat(SHARD_BYTES - 1)}\x01`;
 const FINGERPRINT = `k${'\0'.repeat(SHARD_BYTES)}`;
 const ROW_SPACE = 'r'.charCodeAt(0);
-const GHOST_INDEX = 'g'.charCodeAt(0);
+const TOMBSTONE_INDEX = 'g'.charCodeAt(0);
 
 const idOf = (entry: Entry): DotId => dotId(entry.actor, entry.n);
 
@@ -127,7 +127,7 @@ export class Oracle {
   readonly #actorsOfNode = new Map<string, number>();
   readonly #isCounter = new Map<Path, boolean>();
   /** Events that were not durable when their node crashed: nobody may ever hear of them. */
-  readonly #untold = new Map<DotId, SimulatedEvent>();
+  readonly #unadvertised = new Map<DotId, SimulatedEvent>();
   /** Wherever a disk has gone back: records of which a durable event may be lost. */
   readonly #excused = new Set<Path>();
   /** Records that a disk lost, the dots in them, and those of the dots that nobody else held then, or does not any more. */
@@ -215,7 +215,7 @@ export class Oracle {
 
   /** A ghost leaves a record either because an event replaced it, or because its holder drops it. */
   #gone(run: ProcessRun, disk: SimulatedDisk, key: string): void {
-    if (key.charCodeAt(0) !== GHOST_INDEX || this.onDrop === undefined) return;
+    if (key.charCodeAt(0) !== TOMBSTONE_INDEX || this.onDrop === undefined) return;
     const event = this.#events.get(key.slice(1 + SHARD_BYTES));
     if (event === undefined) return;
     const before = rowOf(disk.before(ROWS + event.path));
@@ -229,7 +229,7 @@ export class Oracle {
   /** The write call of `run` answered with this dot: it must name an event of that call, `from` its number among all. */
   answered(run: ProcessRun, actor: Actor, n: number, from: number): void {
     const event = this.#events.get(dotId(actor, n));
-    if (event === undefined || event.run !== run || event.batch !== run.sealed + 1) {
+    if (event === undefined || event.run !== run || event.batch !== run.batchClosed + 1) {
       failure('DotReused', `${run.name} names a new event ${this.name(actor)}:${n}, which is an older one, or none`);
     }
     if (this.#events.size <= from) failure('DotReused', `${run.name} answered with an event that did not happen now`);
@@ -238,9 +238,9 @@ export class Oracle {
   #happened(run: ProcessRun, disk: SimulatedDisk, entry: Entry, path: Path): void {
     const { actor, n } = entry;
     const id = idOf(entry);
-    const untold = this.#untold.get(id);
-    if (untold !== undefined) {
-      const where = `${run.name} has ${this.nameOf(id)}, which was not durable when ${untold.run.name} crashed`;
+    const unadvertised = this.#unadvertised.get(id);
+    if (unadvertised !== undefined) {
+      const where = `${run.name} has ${this.nameOf(id)}, which was not durable when ${unadvertised.run.name} crashed`;
       if (this.#runs.get(actor) !== run) failure('ToldBeforeDurable', where);
       failure('DotReused', where);
     }
@@ -255,10 +255,10 @@ export class Oracle {
       actor,
       n,
       run,
-      batch: run.sealed + 1,
+      batch: run.batchClosed + 1,
       path,
       entry,
-      replaces: [...replaced.map(idOf), ...(run.isFleeting ? this.#earlierWords(actor, path) : [])],
+      replaces: [...replaced.map(idOf), ...(run.isEphemeral ? this.#earlierWords(actor, path) : [])],
       mayBeLost: false,
       ...(this.#isCounterPath(path) ? countingOf(entry, before, replaced) : undefined),
     };
@@ -283,7 +283,7 @@ export class Oracle {
       if (n !== 1) failure('DotFromNowhere', `${run.name} has event ${n} of an actor that nobody has heard of`);
     } else if (owner !== run) {
       // A leaf may go on in the seat that it has left, or that another has left for good.
-      if (owner.node !== run.node && !(owner.isFleeting && run.isFleeting))
+      if (owner.node !== run.node && !(owner.isEphemeral && run.isEphemeral))
         failure('DotFromNowhere', `${run.name} made up event ${this.name(actor)}:${n}`);
       this.#runs.set(actor, run);
     }
@@ -347,7 +347,7 @@ export class Oracle {
   crashed(run: ProcessRun): void {
     for (const event of this.#events.values()) {
       if (event.run !== run || event.batch <= run.durable) continue;
-      this.#untold.set(event.id, event);
+      this.#unadvertised.set(event.id, event);
       this.#events.delete(event.id);
     }
   }
@@ -408,7 +408,7 @@ export class Oracle {
       if (how !== 'whole') continue;
       this.#traceless.add(id);
       dots.delete(id);
-      disk.delete(GHOSTS + id);
+      disk.delete(TOMBSTONES + id);
     }
     dots.save();
     if (how === 'whole') {
@@ -482,7 +482,7 @@ export class Oracle {
         failure('WriteLost', `${who} lacks ${this.nameOf(event.id)}, which was durable at ${event.run.name}`);
       }
     }
-    for (const { actor, n, id, run } of this.#untold.values()) {
+    for (const { actor, n, id, run } of this.#unadvertised.values()) {
       if (clock.has(actor, n))
         failure('ToldBeforeDurable', `${who} claims ${this.nameOf(id)}, which ${run.name} lost, told to nobody`);
     }
@@ -584,13 +584,13 @@ export function liveOn(disk: SimulatedDisk): DotId[] {
  * How many ghosts a disk holds that nobody can need once every member has them. A counter's mark is needed as long as
  * additions that it bears on are there; without `withMarks` marks do not count at all.
  */
-export function ghostsOf(disk: SimulatedDisk, withMarks = true, withResidue = true): number {
+export function tombstonesOf(disk: SimulatedDisk, withMarks = true, withCausalContext = true): number {
   let count = 0;
   const dots = dotIndexOn(disk);
-  for (const [key] of disk.range(GHOSTS, GHOSTS_END)) {
-    const id = key.slice(GHOSTS.length);
-    const { entries, residue } = rowOf(disk.get(ROWS + (dots.get(id) ?? '')));
-    if (!withResidue && residue !== null) continue;
+  for (const [key] of disk.range(TOMBSTONES, TOMBSTONES_END)) {
+    const id = key.slice(TOMBSTONES.length);
+    const { entries, causalContext } = rowOf(disk.get(ROWS + (dots.get(id) ?? '')));
+    if (!withCausalContext && causalContext !== null) continue;
     const isMark = entries.some((entry) => entry.kind === 'ghost' && entry.body.length > 0 && idOf(entry) === id);
     if (!isMark || (withMarks && !entries.some(({ kind }) => kind === 'live'))) count++;
   }

@@ -58,11 +58,11 @@ export interface ProcessesParts {
   readonly ended: (node: SimulatedNode) => void;
 }
 
-const runOf = ({ index, name, isFleeting }: Pick<SimulatedNode, 'index' | 'name' | 'isFleeting'>): ProcessRun => ({
+const runOf = ({ index, name, isEphemeral }: Pick<SimulatedNode, 'index' | 'name' | 'isEphemeral'>): ProcessRun => ({
   node: index,
   name,
-  isFleeting,
-  sealed: 0,
+  isEphemeral,
+  batchClosed: 0,
   durable: 0,
   wallMs: 0,
 });
@@ -83,9 +83,9 @@ export class Processes {
   // ---------------------------------------------------------------- up and down
 
   /** A new machine, that starts at once. */
-  add(role: Role, interests: readonly string[] | null = null, backup?: Backup, isFleeting = false): SimulatedNode {
+  add(role: Role, interests: readonly string[] | null = null, backup?: Backup, isEphemeral = false): SimulatedNode {
     const index = this.nodes.length;
-    const run = runOf({ index, name: NODE_NAMES[index] ?? `N${index}`, isFleeting });
+    const run = runOf({ index, name: NODE_NAMES[index] ?? `N${index}`, isEphemeral });
     const node = new SimulatedNode(index, role, interests, this.makeDisk(index, backup), run);
     this.nodes.push(node);
     this.start(node);
@@ -114,8 +114,8 @@ export class Processes {
     node.pausedUntilMs = 0;
     node.runCount++;
     node.run = runOf(node);
-    if (node.isFleeting && node.runCount > 1) this.#parts.emptied(node);
-    const luck = Random.of(options.seed, 1, node.index, node.runCount);
+    if (node.isEphemeral && node.runCount > 1) this.#parts.emptied(node);
+    const randomness = Random.of(options.seed, 1, node.index, node.runCount);
     const names = Random.of(options.seed, 2, node.index, node.runCount);
     node.core = this.call(node, (now) =>
       options.create({
@@ -123,7 +123,7 @@ export class Processes {
         hash: cheapHash,
         // As in a web page.
         memberParts: node.role === 'leaf' ? null : memberParts,
-        random: () => luck.next(),
+        random: () => randomness.next(),
         randomBytes: (count) => names.bytes(count),
         now,
         name: node.name,
@@ -134,7 +134,7 @@ export class Processes {
         pace: options.pace,
         detector,
         removalRecords: SLICE_RECORDS,
-        isFleeting: node.isFleeting,
+        isEphemeral: node.isEphemeral,
       }),
     );
     this.after(node);
@@ -147,7 +147,7 @@ export class Processes {
     this.resume(node);
     this.call(node, (now) => core.close(now));
     this.#carryOutAll(node, core.takeEffects());
-    if (core.isDirty) this.#seal(node);
+    if (core.isDirty) this.#closeBatch(node);
     while (node.syncs.length > 0) this.#sync(node);
     this.end(node);
   }
@@ -159,7 +159,7 @@ export class Processes {
     node.host = null;
     node.isLeaving = false;
     node.tickAtMs = Number.POSITIVE_INFINITY;
-    node.sealAtMs = Number.POSITIVE_INFINITY;
+    node.batchCloseAtMs = Number.POSITIVE_INFINITY;
     node.syncs.length = 0;
     this.#parts.ended(node);
   }
@@ -232,12 +232,12 @@ export class Processes {
     }
     for (let turns = 0; ; turns++) {
       this.#carryOutAll(node, core.takeEffects());
-      if (!core.isDirty || node.sealAtMs !== Number.POSITIVE_INFINITY) break;
+      if (!core.isDirty || node.batchCloseAtMs !== Number.POSITIVE_INFINITY) break;
       if (sealMs > 0) {
-        node.sealAtMs = this.nowMs + sealMs;
+        node.batchCloseAtMs = this.nowMs + sealMs;
         break;
       }
-      this.#seal(node);
+      this.#closeBatch(node);
       if (turns > TURNS_MAX) failure('Restless', `${node.name} writes again whenever its writes are durable`);
     }
     if (node.id !== core.node) {
@@ -256,20 +256,20 @@ export class Processes {
   wake(node: SimulatedNode): void {
     const core = node.core as ReplicaCore;
     if (node.syncAtMs <= this.nowMs) this.#sync(node);
-    else if (node.sealAtMs <= this.nowMs) this.#seal(node);
+    else if (node.batchCloseAtMs <= this.nowMs) this.#closeBatch(node);
     else this.call(node, (now) => core.tick(now));
     this.after(node);
   }
 
   // ---------------------------------------------------------------- batches
 
-  #seal(node: SimulatedNode): void {
+  #closeBatch(node: SimulatedNode): void {
     const { syncMs } = this.#parts.options;
     const core = node.core as ReplicaCore;
-    node.sealAtMs = Number.POSITIVE_INFINITY;
-    const batch = this.call(node, (now) => core.seal(now));
+    node.batchCloseAtMs = Number.POSITIVE_INFINITY;
+    const batch = this.call(node, (now) => core.closeBatch(now));
     node.disk.commit();
-    node.run.sealed++;
+    node.run.batchClosed++;
     core.takeChanged();
     node.syncs.push({ batch, atMs: this.nowMs + syncMs });
     if (syncMs === 0 && !node.isDiskHeld) while (node.syncs.length > 0) this.#sync(node);
@@ -286,7 +286,7 @@ export class Processes {
   /** Everything written so far becomes durable now. */
   syncAll(node: SimulatedNode): void {
     if (node.core === null) return;
-    if (node.core.isDirty) this.#seal(node);
+    if (node.core.isDirty) this.#closeBatch(node);
     while (node.syncs.length > 0) this.#sync(node);
     this.after(node);
   }

@@ -60,7 +60,7 @@ export const PACES: readonly Pace[] = [
 ];
 
 /** A tenth of what a LAN has: suspect after 0.44 s, down after 1.44 s. */
-export const VERDICTS: Pick<Setup, 'detector' | 'dialMs' | 'pace' | 'redialMs'> = {
+export const LIVENESS_STATES: Pick<Setup, 'detector' | 'dialMs' | 'pace' | 'redialMs'> = {
   redialMs: null,
   pace: { ...PACE, silenceMs: 1_500 },
   detector: { heartbeatS: 0.1, deviationMinS: 0.025, pauseS: 0.2, downAfterS: 1, sleepS: 0.5, wakeGraceS: 0.5 },

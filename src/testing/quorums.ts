@@ -38,7 +38,7 @@ interface Read {
   readonly before: number;
 }
 
-export interface QuorumSurroundings {
+export interface QuorumPlatform {
   /** False once somebody's disk went back, or two processes share an id: then nothing is promised. */
   readonly isPromised: () => boolean;
   readonly hasDurable: (node: string, dot: Dot) => boolean;
@@ -50,14 +50,14 @@ export interface QuorumSurroundings {
 }
 
 export class Quorums {
-  readonly #surroundings: QuorumSurroundings;
+  readonly #platform: QuorumPlatform;
   readonly #writes = new Map<string, Write>();
   readonly #reads = new Map<string, Read>();
   readonly #acknowledged: AcknowledgedWrite[] = [];
   readonly counts = new Map<string, number>();
 
-  constructor(surroundings: QuorumSurroundings) {
-    this.#surroundings = surroundings;
+  constructor(platform: QuorumPlatform) {
+    this.#platform = platform;
   }
 
   writing(
@@ -90,7 +90,7 @@ export class Quorums {
     this.#reads.delete(key);
     const what = write === undefined ? 'read' : 'write';
     this.#count(`quorum: ${what} ${outcome.isReached ? 'reached' : 'not reached'}`);
-    if (!outcome.isReached || !this.#surroundings.isPromised()) return;
+    if (!outcome.isReached || !this.#platform.isPromised()) return;
     if (outcome.required === null || outcome.acknowledged.length < outcome.required)
       failure('QuorumTooSmall', `${who} reports ${outcome.acknowledged.length} of ${outcome.required} as enough`);
     if (write !== undefined) this.#checkWrite(who, write, outcome, members);
@@ -102,7 +102,7 @@ export class Quorums {
   }
 
   #checkWrite(who: string, write: Write, { acknowledged }: Outcome, members: ReadonlySet<string>): void {
-    const { hasDurable, nameOf } = this.#surroundings;
+    const { hasDurable, nameOf } = this.#platform;
     for (const node of acknowledged) {
       for (const dot of write.dots) {
         if (hasDurable(node, dot)) continue;
@@ -116,7 +116,7 @@ export class Quorums {
   #checkRead(who: string, read: Read, { acknowledged }: Outcome, disk: SimulatedDisk): void {
     const { range, members, copies, before } = read;
     const countedCopies = countOf(members, acknowledged);
-    const { hasDurable, isDelete, nameOf, replacedBy, replacersOf } = this.#surroundings;
+    const { hasDurable, isDelete, nameOf, replacedBy, replacersOf } = this.#platform;
     const engine = new Engine(disk);
     for (const write of this.#acknowledged.slice(0, before)) {
       if (members.size === 0 || textOf(write.members) !== textOf(members)) continue;
@@ -127,13 +127,14 @@ export class Quorums {
         if (dot.path < range.start || dot.path >= range.end) continue;
         this.#count('quorum: read checked');
         const row = engine.read(dot.path);
-        const residue = engine.residueOf(row, dot.path);
+        const causalContext = engine.causalContextOf(row, dot.path);
         const stale = replacedBy(dot).find(({ actor, n }) =>
           row.entries.some((entry) => entry.kind === 'live' && entry.actor === actor && entry.n === n),
         );
         if (stale !== undefined)
           failure('StaleRead', `${who} reads ${nameOf(stale)}, which ${nameOf(dot)} replaced, acknowledged before`);
-        if (isDelete(dot) || engine.clock.has(dot.actor, dot.n) || residue?.has(dot.actor, dot.n) === true) continue;
+        if (isDelete(dot) || engine.clock.has(dot.actor, dot.n) || causalContext?.has(dot.actor, dot.n) === true)
+          continue;
         if (replacersOf(dot).some((later) => acknowledged.some((node) => hasDurable(node, later)))) continue;
         failure('StaleRead', `${who} reads, and misses ${nameOf(dot)}, acknowledged before`);
       }

@@ -3,7 +3,7 @@
  * see it again.
  */
 import type { Operation } from './operations.ts';
-import { PACES, type Profile, type ProfileName, PROFILES, SHARES, VERDICTS } from './profiles.ts';
+import { PACES, type Profile, type ProfileName, PROFILES, SHARES, LIVENESS_STATES } from './profiles.ts';
 import { Random } from './random.ts';
 import type { Schedule, Setup, Step, StepName } from './schedule.ts';
 
@@ -72,7 +72,7 @@ class Generator {
       pace: random.pick(PACES),
       // Not by a die of its own, which would turn all that were drawn so far into others.
       ...(this.#seed % TRACED_SEEDS === 0 && { isTraced: true }),
-      ...(this.#profile.verdicts === true ? VERDICTS : {}),
+      ...(this.#profile.verdicts === true ? LIVENESS_STATES : {}),
       ...(this.#profile.areVisits === true && this.#seed % 2 === 0 && { areLeavesFleeting: true }),
     };
   }

@@ -4,7 +4,7 @@
  * Every step is interpreted robustly, whatever is left of the schedule around it: numbers of nodes are taken modulo how
  * many there are, and a step that cannot be done does nothing.
  */
-import { isDamage } from '../../crdts/engine.ts';
+import { isCorruptionError } from '../../crdts/engine.ts';
 import { unreachable } from '../protocol/unreachable.ts';
 import { Cluster } from './cluster.ts';
 import { SimulationFailure } from './failure.ts';
@@ -229,7 +229,7 @@ function takeAt(cluster: Cluster, step: MachineStep, node: SimulatedNode): boole
       cluster.disasters.restore(node, node.saved);
       return true;
     case 'clone':
-      if (cluster.nodes.length >= NODES_MAX || node.isFleeting) return false;
+      if (cluster.nodes.length >= NODES_MAX || node.isEphemeral) return false;
       cluster.disasters.clone(node);
       return true;
     case 'wipe':
@@ -277,7 +277,7 @@ function write(cluster: Cluster, step: Extract<Step, { do: 'write' }>): boolean 
     return true;
   } catch (error) {
     // Whoever reads or writes a damaged record is told so.
-    if (cluster.disasters.hasRotted && isDamage(error)) return false;
+    if (cluster.disasters.hasRotted && isCorruptionError(error)) return false;
     throw error;
   }
 }

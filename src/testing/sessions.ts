@@ -14,7 +14,7 @@ import { failure } from './failure.ts';
 /** Users' paths come behind those of the store itself. */
 const FIRST_PATH: Path = '\x02';
 
-export interface SessionSurroundings {
+export interface SessionPlatform {
   /** False while something is wrong that no session can know of. */
   readonly isPromised: () => boolean;
   /** A disk may have lost events of this record that nobody else had. */
@@ -25,13 +25,13 @@ export interface SessionSurroundings {
 }
 
 export class Sessions {
-  readonly #surroundings: SessionSurroundings;
+  readonly #platform: SessionPlatform;
   /** What could be read where the session was, by who waits for it. */
   readonly #seen = new Map<string, Backup>();
   readonly counts = new Map<string, number>();
 
-  constructor(surroundings: SessionSurroundings) {
-    this.#surroundings = surroundings;
+  constructor(platform: SessionPlatform) {
+    this.#platform = platform;
   }
 
   goingOn(who: string, request: RequestId, seen: Backup): void {
@@ -56,8 +56,7 @@ export class Sessions {
     this.#seen.delete(key);
     const name = `session: ${isReached ? 'went on' : 'not caught up with'}`;
     this.counts.set(name, (this.counts.get(name) ?? 0) + 1);
-    if (isReached && this.#surroundings.isPromised())
-      this.#check(who, new SimulatedDisk(seen), acknowledged, holds, disk);
+    if (isReached && this.#platform.isPromised()) this.#check(who, new SimulatedDisk(seen), acknowledged, holds, disk);
     return true;
   }
 
@@ -68,7 +67,7 @@ export class Sessions {
     holds: (path: Path) => boolean,
     disk: SimulatedDisk,
   ): void {
-    const { isExcused, isReplacedAt, nameOf } = this.#surroundings;
+    const { isExcused, isReplacedAt, nameOf } = this.#platform;
     // Of an open batch the clock is written last.
     const [there, here] = [new Engine(before), new Engine(new SimulatedDisk(disk.backup()))];
     const paths = new Set(

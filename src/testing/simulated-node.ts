@@ -14,7 +14,7 @@ export class SimulatedNode {
   readonly name: string;
   readonly role: Role;
   /** Its store ends with its process. */
-  readonly isFleeting: boolean;
+  readonly isEphemeral: boolean;
   /** What a leaf was last told to hold. */
   interests: readonly string[] | null;
   /** What its token is for: all that it was ever told to hold. */
@@ -49,7 +49,7 @@ export class SimulatedNode {
   /** A copy of another node's directory, so that two processes have one history. */
   isClone = false;
   tickAtMs = Number.POSITIVE_INFINITY;
-  sealAtMs = Number.POSITIVE_INFINITY;
+  batchCloseAtMs = Number.POSITIVE_INFINITY;
   /** Batches that are closed and not durable: when each will be. */
   readonly syncs: { batch: number; atMs: number }[] = [];
 
@@ -61,7 +61,7 @@ export class SimulatedNode {
     this.index = index;
     this.name = run.name;
     this.role = role;
-    this.isFleeting = run.isFleeting;
+    this.isEphemeral = run.isEphemeral;
     this.interests = interests;
     this.granted = new Set(interests ?? ['']);
     this.disk = disk;

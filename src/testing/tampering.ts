@@ -37,13 +37,13 @@ export function tampered(bytes: Uint8Array, how: Tampering): Uint8Array[] | null
 }
 
 /** The same dots, where no leaf may write: as the revocation of a token. */
-function forgery({ entries, residue }: SentRecord): SentRecord {
+function forgery({ entries, causalContext }: SentRecord): SentRecord {
   const body = encodeValue([1]);
   const forged = entries.map((entry): Entry => (entry.kind === 'live' ? { ...entry, body } : entry));
   return {
     path: FORGED_PATH,
     entries: forged.filter(({ kind, body: { length } }) => kind === 'live' || length === 0),
-    residue,
+    causalContext,
   };
 }
 

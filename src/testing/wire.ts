@@ -34,9 +34,9 @@ function describeField(type: string, name: string, value: unknown, oracle: Oracl
   try {
     if (name === 'records') {
       return readRecords(new Reader(value), PATH_BYTES_MAX)
-        .map(({ path, entries, residue }) => {
+        .map(({ path, entries, causalContext }) => {
           const dots = entries.map(({ actor, n, kind }) => `${oracle.name(actor)}:${n} ${kind}`).join(', ');
-          return `${JSON.stringify(path)} {${dots}}${residue === null ? '' : ` residue ${describeClock(residue, oracle)}`}`;
+          return `${JSON.stringify(path)} {${dots}}${causalContext === null ? '' : ` residue ${describeClock(causalContext, oracle)}`}`;
         })
         .join('; ');
     }

@@ -3,7 +3,7 @@
  * happens: a replica may write only what somebody asked for, or what its own work needs.
  */
 import type { Dot } from '../../crdts/dot.ts';
-import { type Edit, Engine, isDamage } from '../../crdts/engine.ts';
+import { type Edit, Engine, isCorruptionError } from '../../crdts/engine.ts';
 import type { Host } from '../../crdts/handles.ts';
 import type { Path } from '../../crdts/path.ts';
 import { Positions } from '../../crdts/positions.ts';
@@ -27,7 +27,7 @@ export interface WritesParts {
   readonly processes: Processes;
   readonly isTraced: boolean;
   /** A batch is closed right after each write, so that the disk shows all that its replica knows. */
-  readonly isSealedAtOnce: boolean;
+  readonly isBatchClosedAtOnce: boolean;
   readonly tell: ((line: string) => void) | undefined;
 }
 
@@ -83,21 +83,21 @@ export class Writes {
     if (core === null || edits.length === 0) return [];
     const count = this.#oracle.eventCount;
     let dots: readonly Dot[] = [];
-    let damage: unknown;
+    let corruption: unknown;
     this.#isWriting = true;
     this.#processes.call(node, (now) => {
       try {
         dots = core.write(edits, now, this.#parts.isTraced ? TRACE : undefined);
       } catch (error) {
-        if (!isDamage(error)) throw error;
-        damage = error;
+        if (!isCorruptionError(error)) throw error;
+        corruption = error;
       }
     });
     this.#isWriting = false;
     for (const { actor, n } of dots) this.#oracle.answered(node.run, actor, n, count);
-    if (damage !== undefined) this.#checkRefused(node, edits, count);
+    if (corruption !== undefined) this.#checkRefused(node, edits, count);
     this.#processes.after(node);
-    if (damage !== undefined) throw damage;
+    if (corruption !== undefined) throw corruption;
     return dots;
   }
 
@@ -147,13 +147,13 @@ export class Writes {
     for (const other of this.#processes.nodes) {
       if (other === node || other.role !== 'member' || other.isClone || other.core === null) continue;
       if (!members.has(other.id) || hasDurable(other.disk, actor, n)) continue;
-      const ghost = this.#oracle.nameOf(event.id);
-      failure('DroppedTooEarly', `${node.name} drops the ghost ${ghost}, of which ${other.name} has not heard`);
+      const tombstone = this.#oracle.nameOf(event.id);
+      failure('DroppedTooEarly', `${node.name} drops the ghost ${tombstone}, of which ${other.name} has not heard`);
     }
     const row = this.#oracle.rowBefore(node.disk, event.path);
     // What the replica knows beyond its last batch the disk does not show.
-    if (row.residue === null || !this.#parts.isSealedAtOnce) return;
-    if (new Engine(node.disk).ownResidueOf(row) !== null)
+    if (row.causalContext === null || !this.#parts.isBatchClosedAtOnce) return;
+    if (new Engine(node.disk).ownCausalContextOf(row) !== null)
       failure('DroppedTooEarly', `${node.name} drops ${this.#oracle.nameOf(event.id)} from a record with residue`);
   }
 }

@@ -32,7 +32,7 @@ export const MEMBER = 0;
 export const LEAF = 1;
 
 /** What a listener makes of a token that was proven: its place in the list crosses the wire. */
-export const VERDICTS = ['Welcome', 'TokenExpired', 'TokenRevoked', 'InvalidToken'] as const;
+export const LIVENESS_STATES = ['Welcome', 'TokenExpired', 'TokenRevoked', 'InvalidToken'] as const;
 
 /** Of a cluster that has no id yet. */
 export const NO_HINT = new Uint8Array(HINT_BYTES);

@@ -84,7 +84,7 @@ export const opened = ({ failures }: Redial, nowMs: number): Redial => ({ failur
 export function ended(
   before: Redial,
   nowMs: number,
-  luck: number,
+  randomness: number,
   code = '',
   capMs: number = REDIAL_MAX_MS,
 ): { redial: Redial; delayMs: number } {
@@ -97,7 +97,7 @@ export function ended(
   }
   const failures = isRefusal(code) || isNeedless(code) ? POINTLESS_FAILURES : hasLasted ? 0 : before.failures;
   const ceilingMs = Math.min(capMs, REDIAL_MIN_MS * 2 ** Math.min(failures, 30));
-  return { redial: { failures: failures + 1, openedMs: null }, delayMs: luck * ceilingMs };
+  return { redial: { failures: failures + 1, openedMs: null }, delayMs: randomness * ceilingMs };
 }
 
 /**

@@ -33,7 +33,7 @@ import {
   PROOF,
   PROOF_OPEN_BYTES,
   PROOF_SEALED_BYTES,
-  VERDICTS,
+  LIVENESS_STATES,
   VERSION_MAX,
   VERSION_MIN,
   versionOf,
@@ -129,8 +129,8 @@ export class SealListener {
     // From here on the other end knows the secret, and says this for the first time.
     const node = Uint8Array.from(payload);
     const proven = isLeaf ? this.#judge(claimBytes, node) : ({ kind: 'member', node } as const);
-    const verdict = typeof proven === 'string' ? proven : 'Welcome';
-    const answer = responder.write(concat([self().node, Uint8Array.of(VERDICTS.indexOf(verdict))]));
+    const livenessState = typeof proven === 'string' ? proven : 'Welcome';
+    const answer = responder.write(concat([self().node, Uint8Array.of(LIVENESS_STATES.indexOf(livenessState))]));
     if (answer === undefined) return handshake.refuse('Malformed');
     handshake.send(concat([MAGIC, Uint8Array.of(ANSWER), answer.message]));
     if (typeof proven === 'string') return handshake.refuse(proven, 'Refused');
@@ -144,7 +144,7 @@ export class SealListener {
   }
 
   /** Of a token whose secret was proven. */
-  #judge(claimBytes: Uint8Array, node: Uint8Array): Proven | Exclude<(typeof VERDICTS)[number], 'Welcome'> {
+  #judge(claimBytes: Uint8Array, node: Uint8Array): Proven | Exclude<(typeof LIVENESS_STATES)[number], 'Welcome'> {
     const { isRevoked, nowMs } = this.#options;
     try {
       const claims = decodeClaims(claimBytes);

@@ -48,13 +48,13 @@ function told(store: OrderedStore): string {
       .sort()
       .join();
   for (const [path, row] of engine.rows('', '\xff')) {
-    const residue = engine.ownResidueOf(row);
+    const residue = engine.ownCausalContextOf(row);
     const covered: string[] = [];
     residue?.forEach((actor, from, to) => covered.push(`${actor}:${from}-${to}`));
     // What is kept for residue alone goes once the clock contains it, here a little earlier than there.
     if (row.entries.length > 0 || residue !== null) lines.push(`${path} ${dots(row)} ${covered.sort().join()}`);
   }
-  for (const clock of [engine.clock, engine.floors]) {
+  for (const clock of [engine.clock, engine.watermarks]) {
     const ranges: string[] = [];
     clock.forEach((actor, from, to) => ranges.push(`${actor}:${from}-${to}`));
     lines.push(ranges.sort().join());
@@ -110,7 +110,7 @@ describe('[BACKUP] a full backup and those that follow', () => {
         const backup = (): void => {
           world.settle();
           if (new Engine(a.store).clock.isEmpty) return;
-          if (!new Engine(a.store).residue.isEmpty) withResidue++;
+          if (!new Engine(a.store).causalContext.isEmpty) withResidue++;
           const { pieces, next } = backedUp(a.store, since);
           for (const piece of pieces) rebuilt.take('file', piece);
           since = next;

@@ -12,7 +12,7 @@ import {
   detectorOptions,
   FailureDetector,
   heartbeatDelayMs,
-  type Verdict,
+  type LivenessState,
 } from '../../src/cluster/detector.ts';
 import { HeartbeatWindow, phiOf, zOf } from '../../src/cluster/phi.ts';
 import { SEED } from '../support/effort.ts';
@@ -109,7 +109,7 @@ describe('the window of a peer', () => {
 /** One node's detector and its surroundings: true time, a tick whenever one is due. */
 class World {
   readonly detector: FailureDetector;
-  readonly verdicts: Verdict[] = [];
+  readonly verdicts: LivenessState[] = [];
   nowMs = 1_000;
   wallMs = 1_700_000_000_000;
   /** Who beats every second, and what they say they suspect. */
@@ -148,7 +148,7 @@ class World {
     return this;
   }
 
-  tick(): Verdict[] {
+  tick(): LivenessState[] {
     const verdicts = this.detector.tick({ monoMs: this.nowMs, wallMs: this.wallMs });
     this.verdicts.push(...verdicts);
     return verdicts;
@@ -439,9 +439,9 @@ describe('heartbeats as they come', () => {
   function arriving(
     arrivals: readonly number[],
     options: DetectorOptions = lan,
-  ): { detector: FailureDetector; verdicts: Verdict[] } {
+  ): { detector: FailureDetector; verdicts: LivenessState[] } {
     const detector = new FailureDetector('me', options);
-    const verdicts: Verdict[] = [];
+    const verdicts: LivenessState[] = [];
     detector.watch('b', 0);
     for (const atMs of arrivals) {
       for (let nextMs = detector.nextMs(); nextMs <= atMs; nextMs = detector.nextMs()) {

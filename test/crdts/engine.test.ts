@@ -68,7 +68,7 @@ function checkIndexes(engine: Engine): void {
   let isResidueLeft = false;
   for (const [path, bytes] of space(engine, 'r')) {
     const row = readRow(new Reader(bytes));
-    expect(row.entries.length > 0 || row.residue !== null, 'a row that says nothing is not kept').toBe(true);
+    expect(row.entries.length > 0 || row.causalContext !== null, 'a row that says nothing is not kept').toBe(true);
     if (row.entries.length === 0) empty.add(path);
     for (const entry of row.entries) {
       const key = entry.actor + keyOfNumber(entry.n);
@@ -80,26 +80,26 @@ function checkIndexes(engine: Engine): void {
     }
     const expires = expiryOf(row.entries);
     if (expires !== 0) expiries.add(keyOfNumber(expires) + path);
-    if (engine.residueOf(row, path) !== null) isResidueLeft = true;
+    if (engine.causalContextOf(row, path) !== null) isResidueLeft = true;
   }
   expect(new Map(engine.indexed(Infinity).map(({ actor, n, path }) => [keyOfDot(actor, n), path]))).toEqual(dots);
   expect(new Set(space(engine, 'g').keys())).toEqual(ghosts);
-  expect(engine.ghosts(Infinity).map(nameOf).sort()).toEqual(
+  expect(engine.tombstones(Infinity).map(nameOf).sort()).toEqual(
     [...ghosts].map((key) => formatDot(key.slice(0, 8) as Actor, numberOfKey(key.slice(8)))).sort(),
   );
   expect(new Set(space(engine, 'x').keys())).toEqual(expiries);
   for (const path of empty) expect(space(engine, 'e').has(path), 'rows without dots are listed').toBe(true);
-  expect(engine.hasResidue).toBe(isResidueLeft);
+  expect(engine.hasCausalContext).toBe(isResidueLeft);
 }
 
 /** What else of an engine must outlive a restart. */
 function remembered(engine: Engine): unknown {
   return {
     clock: dotNames(engine.clock),
-    floors: dotNames(engine.floors),
-    hasResidue: engine.hasResidue,
+    floors: dotNames(engine.watermarks),
+    hasResidue: engine.hasCausalContext,
     rows: [...engine.rows(...ALL)].map(([path, row]) => {
-      const residue = engine.residueOf(row, path);
+      const residue = engine.causalContextOf(row, path);
       return [path, row.entries, residue === null ? [] : dotNames(residue)];
     }),
   };
@@ -234,7 +234,7 @@ class Cluster {
             ? { ...entry, kind: 'omitted' }
             : entry,
       );
-      return { path, entries, residue: from.engine.residueOf(row, path) };
+      return { path, entries, causalContext: from.engine.causalContextOf(row, path) };
     });
     to.engine.receive(records, told, told.minus(to.engine.clock));
     for (const path of paths) for (const name of from.known.get(path) ?? []) to.known.get(path)?.add(name);
@@ -264,7 +264,7 @@ class Cluster {
 
   #restart(peer: Peer): void {
     this.rounds = this.rounds.filter(({ from, to }) => from !== peer && to !== peer);
-    peer.engine.seal();
+    peer.engine.closeBatch();
     const before = remembered(peer.engine);
     peer.engine = this.#open(peer.engine.shard);
     expect(remembered(peer.engine), 'after a restart').toEqual(before);
@@ -311,7 +311,7 @@ describe('engines that push, sync and restart', { timeout: LONG_MS }, () => {
           cluster.check(peer);
           checkIndexes(peer.engine);
           expect(dotNames(peer.engine.clock)).toEqual(dotNames(first.engine.clock));
-          expect(peer.engine.hasResidue).toBe(false);
+          expect(peer.engine.hasCausalContext).toBe(false);
           for (const path of PATHS)
             expect(liveNames(peer.engine.read(path))).toEqual(liveNames(first.engine.read(path)));
           expect(space(peer.engine, 's').size + space(peer.engine, 'e').size, 'nothing is kept of residue').toBe(0);
@@ -326,16 +326,16 @@ describe('engines that push, sync and restart', { timeout: LONG_MS }, () => {
     a.begin(ACTORS[0] as Actor);
     const send = (to: Engine, paths: readonly string[]): void => {
       const told = a.clock.clone();
-      const records = paths.map((path) => ({ path, entries: a.read(path).entries, residue: null }));
+      const records = paths.map((path) => ({ path, entries: a.read(path).entries, causalContext: null }));
       to.receive(records, told, told.minus(to.clock));
     };
     a.apply(edit(PATHS[5] as string, 'put'), 1);
     for (const path of PATHS.slice(0, 4)) a.apply(edit(path, 'put'), 1);
     send(b, PATHS.slice(0, 4));
-    expect(b.hasResidue).toBe(true);
+    expect(b.hasCausalContext).toBe(true);
     send(b, PATHS.slice(5));
     b.complete(a.clock);
-    b.seal();
+    b.closeBatch();
     const again = new Engine(b.store);
     const news = a.apply(edit(PATHS[0] as string, 'put'), 2) as Dot;
     for (const path of PATHS.slice(1, 5)) a.apply(edit(path, 'put'), 2);
@@ -355,7 +355,11 @@ describe('engines that push, sync and restart', { timeout: LONG_MS }, () => {
     const push = (from: Engine, to: Engine): void => {
       const row = from.read(path);
       const told = from.clock.clone();
-      to.receive([{ path, entries: row.entries, residue: from.residueOf(row, path) }], told, told.minus(to.clock));
+      to.receive(
+        [{ path, entries: row.entries, causalContext: from.causalContextOf(row, path) }],
+        told,
+        told.minus(to.clock),
+      );
     };
     a.apply(edit(path, 'put'), 1);
     push(a, d);
@@ -374,9 +378,9 @@ describe('engines that push, sync and restart', { timeout: LONG_MS }, () => {
     a.apply(edit(path, 'put'), 1);
     const { entries } = a.read(path);
     const omitted = entries.map((entry): Entry => ({ ...entry, kind: 'omitted' }));
-    b.receive([{ path, entries: omitted, residue: null }], a.clock, a.clock.clone());
+    b.receive([{ path, entries: omitted, causalContext: null }], a.clock, a.clock.clone());
     expect(b.read(path).entries).toEqual([]);
-    b.receive([{ path, entries, residue: null }], a.clock, a.clock.clone());
+    b.receive([{ path, entries, causalContext: null }], a.clock, a.clock.clone());
     expect(liveNames(b.read(path))).toHaveLength(1);
   });
 
@@ -406,7 +410,7 @@ describe('an engine, part by part', { timeout: LONG_MS }, () => {
     return engine;
   };
   const sent = (engine: Engine, ...paths: string[]): SentRecord[] =>
-    paths.map((at) => ({ path: at, entries: engine.read(at).entries, residue: null }));
+    paths.map((at) => ({ path: at, entries: engine.read(at).entries, causalContext: null }));
 
   test('[engine] an actor that has written before is refused, and nothing is written without one', () => {
     const engine = new Engine(new StrictStore());
@@ -512,11 +516,11 @@ describe('an engine, part by part', { timeout: LONG_MS }, () => {
   test('[ghosts] are listed after a dot, in order', () => {
     const engine = fresh();
     for (let i = 0; i < 600; i++) engine.apply(edit(path(i % 20), i % 3 === 0 ? 'delete' : 'put'), 1);
-    const all = engine.ghosts(Infinity);
-    const [first] = engine.ghosts(1);
+    const all = engine.tombstones(Infinity);
+    const [first] = engine.tombstones(1);
     expect(first).toEqual(all[0]);
-    expect(engine.ghosts(Infinity, first)).toEqual(all.slice(1));
-    expect(engine.ghosts(Infinity, all.at(-1))).toEqual([]);
+    expect(engine.tombstones(Infinity, first)).toEqual(all.slice(1));
+    expect(engine.tombstones(Infinity, all.at(-1))).toEqual([]);
     checkIndexes(engine);
   });
 
@@ -525,18 +529,18 @@ describe('an engine, part by part', { timeout: LONG_MS }, () => {
     engine.apply(edit(path(0), 'put'), 1);
     engine.apply(edit(path(0), 'delete'), 2);
     const live = engine.apply(edit(path(1), 'put'), 3) as Dot;
-    engine.dropGhost(ACTORS[0] as Actor, 2);
+    engine.dropTombstone(ACTORS[0] as Actor, 2);
     expect(engine.read(path(0)).entries).toEqual([]);
-    engine.dropGhost(live.actor, live.n);
-    engine.dropGhost(ACTORS[1] as Actor, 7);
+    engine.dropTombstone(live.actor, live.n);
+    engine.dropTombstone(ACTORS[1] as Actor, 7);
     expect(liveNames(engine.read(path(1)))).toEqual([nameOf(live)]);
-    expect(dotNames(engine.floors)).toEqual([formatDot(ACTORS[0] as Actor, 1), formatDot(ACTORS[0] as Actor, 2)]);
+    expect(dotNames(engine.watermarks)).toEqual([formatDot(ACTORS[0] as Actor, 1), formatDot(ACTORS[0] as Actor, 2)]);
     checkIndexes(engine);
     const more = new Clock();
     more.add(ACTORS[1] as Actor, 1, 3);
-    engine.raiseFloors(more);
-    engine.seal();
-    expect(new Engine(engine.store).floors.max(ACTORS[1] as Actor)).toBe(3);
+    engine.raiseWatermarks(more);
+    engine.closeBatch();
+    expect(new Engine(engine.store).watermarks.max(ACTORS[1] as Actor)).toBe(3);
   });
 
   test('[alive] removes live dots inside the scope that are not held there, no ghosts, nothing outside', () => {
@@ -593,7 +597,7 @@ describe('an engine, part by part', { timeout: LONG_MS }, () => {
           expect(engine.actor, 'its actor is not to be trusted any more').toBe(null);
           expect([...engine.rows(...ALL)].map(([at, { entries }]) => [at, entries.map(nameOf)])).toEqual(rowsBefore);
           checkIndexes(engine);
-          engine.seal();
+          engine.closeBatch();
           expect(remembered(new Engine(engine.store, {}, engine.shard))).toEqual(remembered(engine));
         }
       }),
@@ -606,12 +610,12 @@ describe('an engine, part by part', { timeout: LONG_MS }, () => {
     a.apply(edit(path(0), 'put'), 1);
     a.apply(edit(path(1), 'put'), 1);
     const told = a.clock.clone();
-    b.receive([{ path: path(0), entries: [], residue: null }], told, told.clone());
-    expect(b.hasResidue).toBe(true);
+    b.receive([{ path: path(0), entries: [], causalContext: null }], told, told.clone());
+    expect(b.hasCausalContext).toBe(true);
     expect([...b.rows(...ALL)]).toHaveLength(1);
     checkIndexes(b);
     b.complete(told);
-    expect(b.hasResidue).toBe(false);
+    expect(b.hasCausalContext).toBe(false);
     expect([...b.rows(...ALL)]).toHaveLength(0);
     checkIndexes(b);
   });
@@ -623,7 +627,7 @@ describe('what several members send at once', () => {
     const remaining = from.clock.clone();
     while (!remaining.isEmpty) {
       const paths = new Set(from.walk(remaining, 500).map((held) => held.path));
-      yield Array.from(paths, (each) => ({ path: each, entries: from.read(each).entries, residue: null }));
+      yield Array.from(paths, (each) => ({ path: each, entries: from.read(each).entries, causalContext: null }));
     }
   }
 
@@ -639,12 +643,12 @@ describe('what several members send at once', () => {
     for (const frame of framesOf(from)) {
       for (let member = 0; member < 3; member++) to.receive(frame, from.clock, from.clock.minus(to.clock));
       count += frame.length;
-      to.seal();
+      to.closeBatch();
     }
     expect(store.bytesPut / count).toBeLessThan(1_000);
     to.complete(from.clock);
-    to.seal();
-    expect(to.hasResidue).toBe(false);
+    to.closeBatch();
+    expect(to.hasCausalContext).toBe(false);
     expect([...to.rows(...ALL)].map(([each, { entries }]) => [each, entries])).toEqual(
       [...from.rows(...ALL)].map(([each, { entries }]) => [each, entries]),
     );
@@ -658,7 +662,7 @@ describe('the clock in the store', () => {
     const target = new Clock();
     for (let i = 0; i < 10_000; i++) target.add(actorOf(i + 1), 1, 1_000 + i);
     engine.complete(target);
-    engine.seal();
+    engine.closeBatch();
     engine.begin(ACTORS[3] as Actor);
     return engine;
   }
@@ -670,7 +674,7 @@ describe('the clock in the store', () => {
     for (let i = 0; i < 2_000; i++) {
       store.bytesPut = 0;
       engine.apply(edit('r', 'put'), i + 1);
-      engine.seal();
+      engine.closeBatch();
       expect(store.bytesPut).toBeLessThan(150);
     }
     expect(new Engine(store).clock.equals(engine.clock)).toBe(true);
@@ -685,7 +689,7 @@ describe('the clock in the store', () => {
       news.clear();
       news.add(actorOf(i + 1), 1_001 + i);
       engine.complete(news);
-      engine.seal();
+      engine.closeBatch();
     }
     expect(store.bytesPut / 5_000).toBeLessThan(250);
     expect(new Engine(store).clock.equals(engine.clock)).toBe(true);
@@ -695,9 +699,9 @@ describe('the clock in the store', () => {
     const store = new StrictStore();
     const engine = crowded(store);
     store.bytesPut = 0;
-    engine.seal();
+    engine.closeBatch();
     engine.complete(engine.clock.clone());
-    engine.seal();
+    engine.closeBatch();
     expect(store.bytesPut).toBe(0);
   });
 });
@@ -718,8 +722,8 @@ describe('large records', () => {
     records.begin(actorOf(count + 1));
     // New, then known, then with one of them replaced.
     for (const part of [entries, entries, entries.slice(1)]) {
-      checkRecord({ path, entries: part, residue: null });
-      records.merge([{ path, entries: part, residue: null }], told);
+      checkRecord({ path, entries: part, causalContext: null });
+      records.merge([{ path, entries: part, causalContext: null }], told);
     }
     expect(records.read(path).entries).toHaveLength(count - 1);
     records.apply(edit(path, 'put'), count + 1);

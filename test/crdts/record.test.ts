@@ -225,23 +225,23 @@ const entriesOf = (kinds: EntryKind[]): fc.Arbitrary<Entry[]> =>
   );
 const rows: fc.Arbitrary<Row> = fc.record({
   entries: entriesOf(['live', 'ghost']),
-  residue: fc.oneof(fc.constant(null), numbers, clocks),
+  causalContext: fc.oneof(fc.constant(null), numbers, clocks),
 });
 const byteStrings = fc.uint8Array({ maxLength: 6 }).map((bytes) => String.fromCharCode(...bytes));
 const sentRecords: fc.Arbitrary<SentRecord> = fc.record({
   path: byteStrings,
   entries: entriesOf(['live', 'ghost', 'omitted']),
-  residue: fc.oneof(fc.constant(null), clocks),
+  causalContext: fc.oneof(fc.constant(null), clocks),
 });
 
-const plainRow = ({ entries, residue }: Row) => ({
+const plainRow = ({ entries, causalContext: residue }: Row) => ({
   entries,
-  residue: residue instanceof Clock ? clockText(residue) : residue,
+  causalContext: residue instanceof Clock ? clockText(residue) : residue,
 });
-const plainRecord = ({ path, entries, residue }: SentRecord) => ({
+const plainRecord = ({ path, entries, causalContext: residue }: SentRecord) => ({
   path,
   entries,
-  residue: residue === null ? null : clockText(residue),
+  causalContext: residue === null ? null : clockText(residue),
 });
 /** What is told of an omitted dot is its name alone. */
 const asSent = (record: SentRecord): SentRecord => ({
@@ -282,7 +282,7 @@ describe('rows and records, as bytes', () => {
         entries: [
           { actor: ACTORS[0] as Actor, n: i + 1, time: 1.7e15 + 1_000 * i, kind: 'live', body: NO_BYTES, expires: 0 },
         ],
-        residue: null,
+        causalContext: null,
       }),
     );
     const pathBytes = records.reduce((sum, { path }) => sum + path.length, 0);
@@ -291,7 +291,7 @@ describe('rows and records, as bytes', () => {
   });
 
   test('[record] a path that is too long is refused', () => {
-    const records = [{ path: 'x'.repeat(11), entries: [], residue: null }];
+    const records = [{ path: 'x'.repeat(11), entries: [], causalContext: null }];
     const bytes = encoded((writer) => writeRecords(writer, records));
     expect(codeOf(() => readRecords(new Reader(bytes), 10))).toBe('Malformed');
     expect(readRecords(new Reader(bytes), 11)).toHaveLength(1);
@@ -313,7 +313,7 @@ describe('rows and records, as bytes', () => {
   test('[record] a residue of 2^53 events comes back as the one interval that it is', () => {
     const residue = new Clock();
     residue.add(ACTORS[0] as Actor, 1, Number.MAX_SAFE_INTEGER);
-    const record: SentRecord = { path: 'x', entries: [], residue };
+    const record: SentRecord = { path: 'x', entries: [], causalContext: residue };
     const bytes = encoded((writer) => writeRecords(writer, [record]));
     expect(bytes.length).toBeLessThan(40);
     expect(readRecords(new Reader(bytes), PATH_BYTES_MAX).map(plainRecord)).toEqual([plainRecord(record)]);
@@ -352,7 +352,7 @@ describe('what a stranger sent', () => {
   const record = (type: TypeName, ...entries: Entry[]): SentRecord => ({
     path: typed(keyPrefix('key'), type),
     entries,
-    residue: null,
+    causalContext: null,
   });
   const mark = Uint8Array.from([...new Array<number>(8).fill(7), 1, 5, 0]);
   const ghost = (body: Uint8Array): Entry => entry({ kind: 'ghost', body });
@@ -417,7 +417,7 @@ describe('what a stranger sent', () => {
         const path = `0${String.fromCharCode(...bytes)}\0r`;
         const body = encodeValue('x');
         const isReadable = codeOf(() => parsePath(path)) === undefined && parsePath(path).type === 'register';
-        const taken = codeOf(() => checkRecord({ path, entries: [entry({ body })], residue: null }));
+        const taken = codeOf(() => checkRecord({ path, entries: [entry({ body })], causalContext: null }));
         expect([path, taken]).toEqual([path, isReadable ? undefined : 'Malformed']);
       }),
       { numRuns: 2_000 },

@@ -573,7 +573,7 @@ describe('the journal', () => {
             const path = `${keyPrefix(`k${key}`)}r`;
             const body = encodeValue(`${++n}${'v'.repeat(size)}`);
             const entry = { actor: 'ABCDEFGH' as never, n, time: n, kind: 'live' as const, body, expires: 0 };
-            journal.note(path, { entries: [entry], residue: null }, EMPTY_ROW, n);
+            journal.note(path, { entries: [entry], causalContext: null }, EMPTY_ROW, n);
             noted.push(`${path} ${n}`);
           }
           expect(journal.entryCount).toBeLessThanOrEqual(entries);

@@ -11,7 +11,7 @@ import { HearsayError } from '../../crdts/error.ts';
 import { keyOfDot } from '../../crdts/records.ts';
 import { encodeValue } from '../../crdts/types/register.ts';
 import { bucketOf } from '../../src/repair/fingerprint.ts';
-import { damageOf } from '../../src/inspect/corruption.ts';
+import { corruptionOf } from '../../src/inspect/corruption.ts';
 import { FINDINGS_MAX, MEANINGS, type Verified, verify } from '../../src/inspect/verify.ts';
 import type { VerifyProgress } from '../../src/inspect/reports.ts';
 import { changeDots } from '../support/dots.ts';
@@ -56,8 +56,8 @@ const dotKey = (entry: { actor: Actor; n: number }): string => keyOfDot(entry.ac
 
 function rewritten(node: WireNode, path: Path, change: (entry: Entry) => Entry): Uint8Array {
   const writer = new Writer();
-  const { entries, residue } = node.replica.engine.read(path);
-  writeRow(writer.reset(), { entries: entries.map(change), residue });
+  const { entries, causalContext: residue } = node.replica.engine.read(path);
+  writeRow(writer.reset(), { entries: entries.map(change), causalContext: residue });
   return writer.finish();
 }
 
@@ -157,7 +157,7 @@ const DAMAGES: readonly (readonly [name: string, finds: readonly string[], damag
     (b) => {
       const [entry] = b.replica.engine.read(register('k7')).entries;
       const writer = new Writer();
-      writeRow(writer.reset(), { entries: [entry as Entry, entry as Entry], residue: null });
+      writeRow(writer.reset(), { entries: [entry as Entry, entry as Entry], causalContext: null });
       b.store.put(row(register('k7')), writer.finish());
     },
   ],
@@ -420,6 +420,6 @@ describe('[VERIFY] of a damaged disk', () => {
   it('of a record that is well nothing is said', () => {
     const { b } = prepared();
     for (const [path, each] of b.replica.engine.storedRows('', '\xff'))
-      expect(damageOf(b.replica.engine, path, each)).toBe(null);
+      expect(corruptionOf(b.replica.engine, path, each)).toBe(null);
   });
 });

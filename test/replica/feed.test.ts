@@ -52,7 +52,7 @@ class Source {
     const path = pathOf(key);
     const row = engine.read(path);
     const told = engine.clock.clone();
-    const record = { path, entries: row.entries, residue: engine.residueOf(row, path) };
+    const record = { path, entries: row.entries, causalContext: engine.causalContextOf(row, path) };
     to.batch(() => to.engine.receive([record], told, told.minus(to.engine.clock)));
   }
 
@@ -67,15 +67,15 @@ class Source {
     for (const [path] of to.engine.rows('', '\xff')) paths.add(path);
     const records = Array.from(paths, (path) => {
       const row = engine.read(path);
-      return { path, entries: row.entries, residue: engine.residueOf(row, path) };
+      return { path, entries: row.entries, causalContext: engine.causalContextOf(row, path) };
     });
-    const isBelowFloor = !engine.floors.intersect(missing).isEmpty;
+    const isBelowFloor = !engine.watermarks.intersect(missing).isEmpty;
     const held = known.minus(known);
     if (isBelowFloor) for (const { actor, n } of engine.walk(known.clone(), 10_000)) held.add(actor, n);
     to.batch(() => {
       to.engine.receive(records, told, missing);
       if (isBelowFloor) to.engine.removeDead(known, held);
-      to.engine.raiseFloors(engine.floors);
+      to.engine.raiseWatermarks(engine.watermarks);
       to.engine.complete(told);
     });
   }
@@ -83,9 +83,9 @@ class Source {
   /** Drops its ghosts, as where all members know them; whoever else there is is a leaf. */
   dropGhosts(): void {
     this.batch(() => {
-      for (const { actor, n } of this.engine.ghosts(10_000)) {
+      for (const { actor, n } of this.engine.tombstones(10_000)) {
         const path = this.engine.pathOf(actor, n) as Path;
-        if (this.engine.residueOf(this.engine.read(path), path) === null) this.engine.dropGhost(actor, n);
+        if (this.engine.causalContextOf(this.engine.read(path), path) === null) this.engine.dropTombstone(actor, n);
       }
     });
   }

@@ -139,7 +139,7 @@ describe('two replicas', () => {
         body,
       }),
     );
-    a.replica.engine.receive([{ path, entries, residue: null }], new Clock(), new Clock());
+    a.replica.engine.receive([{ path, entries, causalContext: null }], new Clock(), new Clock());
     a.data.register('z').set('behind it');
     world.connect(a, b);
     world.run(1_000);
@@ -452,7 +452,7 @@ describe('a replica', () => {
       const [told, writer] = [new Clock(), new Writer()];
       told.add(actor, n, n);
       const path = typed(keyPrefix(`y${n}`), 'register');
-      writeRecords(writer, [{ path, entries: [{ ...mine, actor, n, body }], residue: null }]);
+      writeRecords(writer, [{ path, entries: [{ ...mine, actor, n, body }], causalContext: null }]);
       peer.say({ type: 'records', shard: 0, told: encodeClock(told), records: writer.finish() });
     };
     const scope = new Clock();
@@ -800,7 +800,7 @@ describe('a counter that is reset again and again while somebody is away', () =>
     a.data.counter('other').reset();
     world.run(60_000);
     // Only the last mark of what the phone has counted is left.
-    expect([a, b].map(({ replica }) => replica.engine.ghosts(10).length)).toEqual([1, 1]);
+    expect([a, b].map(({ replica }) => replica.engine.tombstones(10).length)).toEqual([1, 1]);
   });
 });
 
@@ -1024,7 +1024,7 @@ describe('ten thousand ended actors', () => {
     const store = new MemoryStore();
     const engine = new Engine(store);
     engine.complete(clock);
-    engine.seal();
+    engine.closeBatch();
     return store;
   };
 

@@ -19,7 +19,7 @@ function cluster() {
   const member = world.node('m');
   member.data.register('x').set(1);
   const come = (options: Parameters<World['node']>[1] = {}, grant = TOKEN): WireNode => {
-    const leaf = world.node('l', { role: 'leaf', isFleeting: true, ...options });
+    const leaf = world.node('l', { role: 'leaf', isEphemeral: true, ...options });
     world.connect(leaf, member, grant);
     world.run(1_000);
     return leaf;
@@ -58,7 +58,7 @@ describe('a leaf whose store ends with it', () => {
     const strangers = [
       come({}, { ...TOKEN, id: 'fedcba9876543210' }),
       come({ interests: ['v'] }),
-      come({ isFleeting: false }),
+      come({ isEphemeral: false }),
     ];
     for (const leaf of strangers) leaf.data.counter('visits').add(1);
     for (const leaf of strangers) expect(actorOf(leaf)).not.toBe(actor);
@@ -93,7 +93,7 @@ describe('a leaf whose store ends with it', () => {
     const first = come();
     first.data.counter('visits').add(1);
     go(first);
-    const early = world.node('l', { role: 'leaf', isFleeting: true });
+    const early = world.node('l', { role: 'leaf', isEphemeral: true });
     early.data.counter('visits').add(1);
     world.connect(early, member, TOKEN);
     world.run(1_000);
@@ -107,7 +107,7 @@ describe('a leaf whose store is kept', () => {
     const { world, member, come, go, actors } = cluster();
     const store = new MemoryStore();
     for (let i = 0; i < 10; i++) {
-      const leaf = come({ store, isFleeting: false });
+      const leaf = come({ store, isEphemeral: false });
       leaf.data.counter('visits').add(1);
       world.run(1_000);
       leaf.replica.setAway(true, world.now());
@@ -126,7 +126,7 @@ describe('a leaf whose store is kept', () => {
     const other = world.node('o');
     world.connect(other, member);
     const store = new MemoryStore();
-    const leaf = come({ store, isFleeting: false });
+    const leaf = come({ store, isEphemeral: false });
     leaf.data.counter('visits').add(1);
     go(leaf);
     const away = world.node('l', { role: 'leaf', store });
@@ -135,7 +135,7 @@ describe('a leaf whose store is kept', () => {
     away.data.counter('visits').add(1);
     go(away);
     const before = actors();
-    const back = come({ store, isFleeting: false });
+    const back = come({ store, isEphemeral: false });
     back.data.counter('visits').add(1);
     world.run(1_000);
     expect(actors()).toBe(before + 1);
@@ -145,15 +145,15 @@ describe('a leaf whose store is kept', () => {
   it('is not taken for two when its old profile is put back', () => {
     const { world, member, come, go } = cluster();
     const store = new MemoryStore();
-    const leaf = come({ store, isFleeting: false });
+    const leaf = come({ store, isEphemeral: false });
     leaf.data.counter('visits').add(1);
     go(leaf);
     const old = new MemoryStore();
     for (const [key, value] of store.range('', '\u0100')) old.put(key, value);
-    const later = come({ store, isFleeting: false });
+    const later = come({ store, isEphemeral: false });
     later.data.counter('visits').add(10);
     go(later);
-    const restored = come({ store: old, isFleeting: false });
+    const restored = come({ store: old, isEphemeral: false });
     restored.data.counter('visits').add(100);
     world.run(1_000);
     expect([member, restored].map(({ data }) => data.counter('visits').get())).toEqual([111, 111]);
@@ -200,7 +200,7 @@ describe('a seat', () => {
       return encodeClock(clock);
     };
     const write = (isLate: boolean): unknown => {
-      const leaf = world.node('l', { role: 'leaf', isFleeting: true });
+      const leaf = world.node('l', { role: 'leaf', isEphemeral: true });
       const peer = new ScriptedPeer(world, leaf, 'member').ready(clockOf(1, 3));
       peer.say({ type: 'begin', shard: 0, told: NONE, slow: false, acked: 0, actors: null });
       if (isLate) peer.say({ type: 'told', shard: 0, told: clockOf(4, 4) });

@@ -8,7 +8,7 @@ import { describe, expect, test } from 'vitest';
 import type { Key } from '../../crdts/store.ts';
 import { compactLmdb } from '../../src/storage/lmdb/compact.ts';
 import type { Storage } from '../../src/storage/contract.ts';
-import { DamagedStorage } from '../../src/storage/integrity/corrupt-storage.ts';
+import { CorruptStorage } from '../../src/storage/integrity/corrupt-storage.ts';
 import { openLmdb } from '../../src/storage/lmdb/lmdb.ts';
 import { type LogPace, LoggedStorage } from '../../src/storage/wal/logged-storage.ts';
 import { snapshotOf } from '../../src/storage/wal/read-only-view.ts';
@@ -279,7 +279,7 @@ describe('a directory with a log', () => {
 
   /** What other builds look at first. */
   async function formatOf(dir: string): Promise<string> {
-    const file = new DamagedStorage(dir, join(dir, 'data.mdb'), 'records');
+    const file = new CorruptStorage(dir, join(dir, 'data.mdb'), 'records');
     await file.close();
     return Buffer.from(file.beside.get('format') ?? []).toString('latin1');
   }

@@ -114,31 +114,35 @@ function someRecords(): SentRecord[] {
         entryOf(setRegister(text, 'tea', 0), ADA, 1),
         entryOf(setRegister(text, { sweet: [1, 2.5, null] }, 0), BEA, 300),
       ],
-      residue: null,
+      causalContext: null,
     },
-    { path: register('brief'), entries: [entryOf(setRegister('', true, BEGIN_MS + 90_000), ADA, 2)], residue: null },
+    {
+      path: register('brief'),
+      entries: [entryOf(setRegister('', true, BEGIN_MS + 90_000), ADA, 2)],
+      causalContext: null,
+    },
     {
       path: elementPath(typed(keyPrefix('tags'), 'set'), 'admin'),
       entries: [{ ...entryOf(setRegister('', 0, 0), ADA, 3), body: NO_BYTES }],
-      residue: clockFrom([CY, 2, 3]),
+      causalContext: clockFrom([CY, 2, 3]),
     },
-    { path: visits, entries: [added], residue: null },
+    { path: visits, entries: [added], causalContext: null },
     {
       path: counter('reset'),
       entries: [entryOf(resetCounter(visits), BEA, 301, [added])],
-      residue: null,
+      causalContext: null,
     },
     {
       path: register('gone'),
       entries: [{ ...entryOf(setRegister('', 0, 0), BEA, 302), kind: 'ghost', body: NO_BYTES }],
-      residue: null,
+      causalContext: null,
     },
     {
       path: register('known'),
       entries: [{ ...entryOf(setRegister('', 0, 0), CY, 9), kind: 'omitted', time: 0, body: NO_BYTES }],
-      residue: null,
+      causalContext: null,
     },
-    { path: register('empty'), entries: [], residue: clockFrom([CY, 4, 4]) },
+    { path: register('empty'), entries: [], causalContext: clockFrom([CY, 4, 4]) },
   ];
 }
 
@@ -371,7 +375,7 @@ function makeStores(): Made {
   world.run(1_000);
   alpha.data.register('forgotten').delete();
   world.run(5_000);
-  if (alpha.replica.engine.floors.isEmpty) throw new Error('nothing was forgotten');
+  if (alpha.replica.engine.watermarks.isEmpty) throw new Error('nothing was forgotten');
   writeAll(alpha.data);
   alpha.data.register('forgotten between backups').set(1);
   delta.data.register('leaf:draft').set('by a leaf');
@@ -451,7 +455,7 @@ function knowInPieces({ replica: { engine } }: WireNode): void {
   const record = (key: string, n: number): SentRecord => ({
     path: register(key),
     entries: [entryOf(setRegister('', n, 0), CY, n)],
-    residue: null,
+    causalContext: null,
   });
   const told = clockFrom([CY, 1, 12]);
   engine.receive([record('piece:1', 3)], told, told);
@@ -460,7 +464,7 @@ function knowInPieces({ replica: { engine } }: WireNode): void {
     told,
     told.minus(engine.clock),
   );
-  engine.receive([{ path: register('piece:none'), entries: [], residue: null }], told, told.minus(engine.clock));
+  engine.receive([{ path: register('piece:none'), entries: [], causalContext: null }], told, told.minus(engine.clock));
   // Many runs of long ago, of which nothing is left: the clock is folded into one value.
   const ended = new Clock();
   for (let i = 0; i < 80; i++) ended.add(actorOf(`run ${i}`), 1, 1 + i);

@@ -57,12 +57,20 @@ export const MUTANTS: readonly Mutant[] = [
   {
     rule: 'residue',
     without: 'what a record covered before is kept when more comes',
-    patches: [patch('crdts/engine.ts', 'own.contains(more) ? residue : this.#sum(more, this.#lacking(own))', 'more')],
+    patches: [
+      patch('crdts/engine.ts', 'own.contains(more) ? causalContext : this.#sum(more, this.#lacking(own))', 'more'),
+    ],
   },
   {
     rule: 'residue',
     without: 'a record is sent with its own',
-    patches: [patch('src/sync/outbox.ts', 'residue: this.#core.engine.residueOf(row, path) };', 'residue: null };')],
+    patches: [
+      patch(
+        'src/sync/outbox.ts',
+        'causalContext: this.#core.engine.causalContextOf(row, path) };',
+        'causalContext: null };',
+      ),
+    ],
   },
   {
     // No honest sender omits what the peer lacks. So one that counts on what is under way makes the difference.
@@ -179,7 +187,7 @@ export const MUTANTS: readonly Mutant[] = [
     patches: [
       patch(
         'src/sync/tombstones.ts',
-        'if (!isKnownTo(others, ghost)) blockedCount++;',
+        'if (!isKnownTo(others, tombstone)) blockedCount++;',
         'if (others === null) blockedCount++;',
       ),
     ],
@@ -190,7 +198,7 @@ export const MUTANTS: readonly Mutant[] = [
     patches: [
       patch(
         'src/sync/tombstones.ts',
-        "if (this.#core.engine.residueOf(row, path) !== null) yield { for: 'residue' };",
+        "if (this.#core.engine.causalContextOf(row, path) !== null) yield { for: 'residue' };",
         '',
       ),
     ],
@@ -236,7 +244,7 @@ export const MUTANTS: readonly Mutant[] = [
       patch(
         'src/sync/tombstones.ts',
         '      this.#askStable(page);\n      return false;',
-        "      for (const ghost of page) this.#dropIfFree(ghost, 'vouched');\n      return false;",
+        "      for (const tombstone of page) this.#dropIfFree(tombstone, 'vouched');\n      return false;",
       ),
     ],
   },
@@ -285,9 +293,9 @@ export const MUTANTS: readonly Mutant[] = [
       patch(
         'src/sync/round.ts',
         "core.count('round: begun');",
-        "core.count('round: begun');\n  round.early = link.takeUntoldFloors();",
+        "core.count('round: begun');\n  round.early = link.takeUnadvertisedWatermarks();",
       ),
-      patch('src/sync/round.ts', 'floors: this.#link.takeUntoldFloors() }', 'floors: this.early }'),
+      patch('src/sync/round.ts', 'floors: this.#link.takeUnadvertisedWatermarks() }', 'floors: this.early }'),
       patch('src/sync/round.ts', '  #isListFull = false;', '  #isListFull = false;\n  early = new Uint8Array(0);'),
     ],
   },
@@ -297,13 +305,13 @@ export const MUTANTS: readonly Mutant[] = [
     patches: [
       patch(
         'src/sync/receiver.ts',
-        '    engine.raiseFloors(this.#trust.floorsOf(readClock(this.#link, message.floors)));\n',
+        '    engine.raiseWatermarks(this.#trust.watermarksOf(readClock(this.#link, message.floors)));\n',
         '',
       ),
       patch(
         'src/sync/receiver.ts',
         '    this.#intake.from(this.#link, () => engine.complete(round.target));',
-        '    engine.raiseFloors(this.#trust.floorsOf(readClock(this.#link, message.floors)));\n    this.#intake.from(this.#link, () => engine.complete(round.target));',
+        '    engine.raiseWatermarks(this.#trust.watermarksOf(readClock(this.#link, message.floors)));\n    this.#intake.from(this.#link, () => engine.complete(round.target));',
       ),
     ],
   },
@@ -594,7 +602,7 @@ export const MUTANTS: readonly Mutant[] = [
     patches: [
       patch(
         'src/sync/answers.ts',
-        'const alive = isBelow(behind, engine.floors) ? new Clock() : null;',
+        'const alive = isBelow(behind, engine.watermarks) ? new Clock() : null;',
         'const alive = null as Clock | null;',
       ),
     ],
@@ -786,7 +794,7 @@ export const MUTANTS: readonly Mutant[] = [
     rule: 'one-seat',
     without: 'a seat is given once',
     patches: [
-      patch('src/replica/writer-ids.ts', '    this.#left.delete(seat.node);\n    this.#asking', '    this.#asking'),
+      patch('src/replica/writer-ids.ts', '    this.#left.delete(writerId.node);\n    this.#asking', '    this.#asking'),
     ],
     profile: 'visits',
   },

@@ -189,7 +189,7 @@ function entryJson({ actor, n, time, kind, expires, body }: Entry, path: Path): 
 }
 
 const recordsOf = (bytes: Uint8Array): unknown =>
-  readRecords(new Reader(bytes), PATH_BYTES_MAX).map(({ path, entries, residue }) => ({
+  readRecords(new Reader(bytes), PATH_BYTES_MAX).map(({ path, entries, causalContext: residue }) => ({
     ...(placeJson(path) as object),
     entries: entries.map((entry) => entryJson(entry, path)),
     residue: residue === null ? null : clockJson(residue),
@@ -282,8 +282,8 @@ export function holdingsOf(replica: Replica, nowMs: number) {
     cluster: replica.cluster,
     interests: identity.interests,
     clock: clockJson(engine.clock),
-    floors: clockJson(engine.floors),
-    residue: clockJson(engine.residue),
+    floors: clockJson(engine.watermarks),
+    residue: clockJson(engine.causalContext),
     fingerprint: replica.status(now).fingerprint,
     values: valuesOf(replica, nowMs),
     journal: rows.flatMap(([path]) =>
@@ -295,7 +295,7 @@ export function holdingsOf(replica: Replica, nowMs: number) {
       })),
     ),
     records: rows.map(([path, row]) => {
-      const residue = engine.residueOf(row, path);
+      const residue = engine.causalContextOf(row, path);
       return {
         ...(placeJson(path) as object),
         entries: row.entries.map((entry) => entryJson(entry, path)),
@@ -303,7 +303,7 @@ export function holdingsOf(replica: Replica, nowMs: number) {
         isThere: liveEntries(row.entries, nowMs).length > 0,
       };
     }),
-    ghosts: engine.ghosts(Number.POSITIVE_INFINITY).map(({ actor, n }) => formatDot(actor, n)),
+    ghosts: engine.tombstones(Number.POSITIVE_INFINITY).map(({ actor, n }) => formatDot(actor, n)),
     expired: engine.expired(nowMs, Number.POSITIVE_INFINITY),
     members: replica.members().toSorted((a, b) => (a.node < b.node ? -1 : 1)),
     runs: [...identity.nodes().values()].map(({ entry, runs }) => ({

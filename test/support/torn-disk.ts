@@ -96,7 +96,7 @@ export class TornDisk {
   };
 
   readonly tree: Tree = {
-    whenDamaged: () => {},
+    whenCorrupt: () => {},
     get: (key) => this.#tree.entries.get(key),
     range: (start, end, options) => storeOf(this.#tree).range(start, end, options),
     write: async (entries, note) => {

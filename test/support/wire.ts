@@ -143,7 +143,7 @@ export class World {
     for (const node of this.nodes) {
       if (node.replica.isDirty) {
         isBusy = true;
-        this.#sealed.push({ node, batch: node.replica.seal(this.now()) });
+        this.#sealed.push({ node, batch: node.replica.closeBatch(this.now()) });
       }
       for (const effect of node.replica.takeEffects()) {
         isBusy = true;

@@ -49,7 +49,7 @@ describe('a fetch with many gaps', () => {
       let bytes = 0;
       for (const [, value] of store.range('s', 't')) bytes += value.length;
       const some = [...replica.engine.rows('', PATHS_END)].filter((_, i) => i % 50 === 0);
-      const intervals = some.map(([path, row]) => replica.engine.residueOf(row, path)?.intervalCount ?? 0);
+      const intervals = some.map(([path, row]) => replica.engine.causalContextOf(row, path)?.intervalCount ?? 0);
       return { keptBytes: bytes / count, intervalsMax: Math.max(...intervals) };
     };
     const [few, many] = [costOf(4_000), costOf(16_000)];
@@ -107,7 +107,7 @@ test('[omitted] residue that is handed on names no dot of its own record, howeve
   for (let i = 0; i < 200; i++) data.register(`key${i >> 1}`).set(i);
   engine.widen([''], () => false);
   const covered = [...engine.rows('', PATHS_END)].flatMap(([path, row]) =>
-    row.entries.map(({ actor, n }) => engine.residueOf(row, path)?.has(actor, n)),
+    row.entries.map(({ actor, n }) => engine.causalContextOf(row, path)?.has(actor, n)),
   );
   expect(new Set(covered)).toEqual(new Set([false]));
 });

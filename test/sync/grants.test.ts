@@ -48,7 +48,7 @@ const live = (actor: Actor, n: number, value: Value): Entry => ({
   body: encodeValue(value),
 });
 
-const recordOf = (path: string, ...entries: Entry[]): SentRecord => ({ path, entries, residue: null });
+const recordOf = (path: string, ...entries: Entry[]): SentRecord => ({ path, entries, causalContext: null });
 
 /** A node record: that of a leaf which writes under `actors`. */
 function nodeRecord(role: 'leaf' | 'member', ...actors: Actor[]): Value {
@@ -375,8 +375,8 @@ describe('what a leaf sends', () => {
     liar.begin(clockOf([OWN, 1, 1]), [OWN]);
     liar.complete(high);
     expect(member.closed).toEqual([]);
-    expect(member.replica.engine.floors.max(actorOf(other))).toBe(0);
-    expect(member.replica.engine.floors.max(OWN)).toBe(5);
+    expect(member.replica.engine.watermarks.max(actorOf(other))).toBe(0);
+    expect(member.replica.engine.watermarks.max(OWN)).toBe(5);
   });
 
   it.each([
@@ -545,7 +545,7 @@ describe('what a leaf claims to have seen', () => {
       world.run(100);
     }
     expect(member.count('link: closed, ClockTooLarge')).toBe(3);
-    for (const { replica } of [member, other]) expect(replica.engine.residue.intervalCount).toBeLessThan(10_000);
+    for (const { replica } of [member, other]) expect(replica.engine.causalContext.intervalCount).toBeLessThan(10_000);
     const leaf = world.node('leaf', { cluster: CLUSTER, role: 'leaf', interests: ['app/'], grant: WRITE });
     leaf.data.register('app/mine').set(1);
     world.connect(leaf, member, WRITE);
@@ -583,7 +583,7 @@ describe('what a leaf is sent', () => {
     world.run(1_000);
     member.data.delete('gone');
     world.run(5_000);
-    const { clock, floors } = member.replica.engine;
+    const { clock, watermarks: floors } = member.replica.engine;
     const actor = actorOf(member);
     expect(floors.max(actor)).toBeGreaterThan(1_200);
     const liar = new Liar(world, member, READ).compare(clockOf([actor, 2, clock.max(actor)]));

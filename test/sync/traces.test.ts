@@ -93,7 +93,7 @@ describe('a write that is traced', () => {
     const recordOf = (n: number): SentRecord => ({
       path: 'x',
       entries: [{ actor, n, time: 1, kind: 'live', expires: 0, body: CONTEXT }],
-      residue: null,
+      causalContext: null,
     });
     const expectAll = (count: number): void => {
       for (let n = 1; n <= count; n++) {

@@ -27,7 +27,7 @@ const residue = fc.array(fc.tuple(actor, fc.integer({ min: 1, max: 1_000 })), { 
 const record: fc.Arbitrary<SentRecord> = fc.record({
   path: fc.string({ unit: 'binary-ascii', maxLength: 20 }),
   entries: fc.array(entry, { maxLength: 20 }),
-  residue: fc.option(residue),
+  causalContext: fc.option(residue),
 });
 
 it('[LIMITS] a message over a frame is walked over to its end, whatever is in it, and its contents are counted', () => {
@@ -36,7 +36,7 @@ it('[LIMITS] a message over a frame is walked over to its end, whatever is in it
     entries: [
       { actor: actorFrom(new Uint8Array(8)), n: 1, time: 1, kind: 'live', expires: 0, body: new Uint8Array(70_000) },
     ],
-    residue: null,
+    causalContext: null,
   };
   fc.assert(
     fc.property(fc.array(record, { maxLength: 10 }), (some) => {

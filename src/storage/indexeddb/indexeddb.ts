@@ -40,7 +40,7 @@ interface Closed extends Batch {
 /** Opens the store of this name, and makes it when there is none. Throws `StorageFailed`, `StorageFull`, `StorageCleared`. */
 export async function openIndexedDb(options: IndexedDbOptions): Promise<IndexedDbStorage> {
   let lost = (_: HearsayError): void => {};
-  const damage = new Promise<HearsayError>((resolve) => (lost = resolve));
+  const corruption = new Promise<HearsayError>((resolve) => (lost = resolve));
   const database = new Database({ ...options, lost });
   try {
     await database.takeOver();
@@ -48,7 +48,7 @@ export async function openIndexedDb(options: IndexedDbOptions): Promise<IndexedD
       const [memory, log] = [new MemoryStore(), new RollingLog()];
       await database.read(0, (number, bytes) => log.load(number, bytes, memory));
       log.loaded();
-      return new IndexedDbStorage(database, memory, log, damage, options.written);
+      return new IndexedDbStorage(database, memory, log, corruption, options.written);
     });
   } catch (error) {
     database.close();
@@ -78,13 +78,13 @@ export class IndexedDbStorage implements Storage {
     database: Database,
     memory: MemoryStore,
     log: RollingLog,
-    damage: Promise<HearsayError>,
+    corruption: Promise<HearsayError>,
     written?: IndexedDbOptions['written'],
   ) {
     this.#database = database;
     this.#memory = memory;
     this.#log = log;
-    this.damage = damage;
+    this.damage = corruption;
     this.#written = written;
   }
 

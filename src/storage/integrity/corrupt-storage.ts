@@ -16,10 +16,10 @@ import type { Entry } from '../wal/overlay.ts';
 import type { Pending } from '../wal/pending.ts';
 import { latestOf } from './lost-pages.ts';
 import { type Stretch, stretchesOf } from './page-check.ts';
-import { pageDamaged } from '../storage-errors.ts';
+import { corruptPageError } from '../storage-errors.ts';
 import type { TreeSnapshot } from '../wal/tree.ts';
 
-export class DamagedStorage implements Storage {
+export class CorruptStorage implements Storage {
   readonly kind = 'lmdb';
   readonly pendingBytes = 0;
   /** Beside the database, what stands under a key of the file itself. */
@@ -33,7 +33,7 @@ export class DamagedStorage implements Storage {
   /** What is in the log and not in the file. */
   readonly #newer: readonly Pending[];
   /** Some of the log is lost: any record may be an older one, or missing. */
-  readonly isLogDamaged: boolean;
+  readonly isLogCorrupt: boolean;
 
   /** `log`: its files, where nobody else reads them. Throws `PageDamaged` where nothing can be read. */
   constructor(dir: string, path: string, database: string, log?: Pick<LogFiles, 'read'>) {
@@ -42,7 +42,7 @@ export class DamagedStorage implements Storage {
     const meta = latestOf(this.#file, database);
     if (meta === null) {
       this.#file.close();
-      throw pageDamaged(dir);
+      throw corruptPageError(dir);
     }
     this.#meta = meta;
     this.#stretches = stretchesOf(this.#file, meta, database);
@@ -50,7 +50,7 @@ export class DamagedStorage implements Storage {
     const note = log === undefined ? null : this.note();
     const logged = note === null ? null : readLogged(note, log?.read() ?? []);
     this.#newer = logged === null ? [] : [logged.entries];
-    this.isLogDamaged = (logged?.lost ?? null) !== null;
+    this.isLogCorrupt = (logged?.lost ?? null) !== null;
   }
 
   /** What the tree had of the log. */
@@ -65,7 +65,7 @@ export class DamagedStorage implements Storage {
   }
 
   range(start: Key, end: Key, options?: RangeOptions): Iterable<Entry> {
-    const file = { range: (...asked: Parameters<DamagedStorage['range']>) => this.#ofFile(...asked) };
+    const file = { range: (...asked: Parameters<CorruptStorage['range']>) => this.#ofFile(...asked) };
     return rangeOver(file, this.#newer, start, end, options);
   }
 
@@ -79,7 +79,8 @@ export class DamagedStorage implements Storage {
     if (reverse) stretches.reverse();
     for (const stretch of stretches) {
       if (left <= 0) return;
-      if (stretch.leaf === null) throw pageDamaged(this.#dir, undefined, { start: stretch.start, end: stretch.end });
+      if (stretch.leaf === null)
+        throw corruptPageError(this.#dir, undefined, { start: stretch.start, end: stretch.end });
       const entries = this.#file.entries(stretch.leaf, this.#meta);
       if (reverse) entries.reverse();
       for (const [key, value] of entries) {
@@ -120,7 +121,7 @@ export class DamagedStorage implements Storage {
   abandon(): void {}
 
   readonly refuseDamaged = (): void => {
-    throw pageDamaged(this.#dir);
+    throw corruptPageError(this.#dir);
   };
 
   #refusal(): HearsayError {

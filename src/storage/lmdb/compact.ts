@@ -13,14 +13,14 @@ import { HearsayError } from '../../../crdts/error.ts';
 import type { Key } from '../../../crdts/store.ts';
 import { noteLeft } from '../integrity/clean-shutdown.ts';
 import type { Storage } from '../contract.ts';
-import { DamagedStorage } from '../integrity/corrupt-storage.ts';
+import { CorruptStorage } from '../integrity/corrupt-storage.ts';
 import { copyLmdb, DATA_FILE, emptyLog, finishLmdb, openLmdb, RECORDS } from './lmdb.ts';
 import { type DirectoryLock, lockDirectory } from './lock.ts';
 import { LogFilesOfDirectory } from '../wal/log-files.ts';
 import { giveToOwner } from './owner.ts';
 import { LOCK_FILE } from './reader-table.ts';
 import { isSound } from '../integrity/soundness.ts';
-import { isFull, pageDamaged, storageFailed } from '../storage-errors.ts';
+import { isFull, corruptPageError, storageFailed } from '../storage-errors.ts';
 import { syncDirectory, syncFile } from '../fsync.ts';
 
 const WORKSHOP = 'compacting';
@@ -79,7 +79,7 @@ export async function compactLmdb(dir: string, settle: Settle | null = null): Pr
 async function isWhole(dir: string, lock: DirectoryLock, isRefused: boolean): Promise<boolean> {
   try {
     // ⚑ damage-first: LMDB copies some damage as if it were good, and other damage ends the process.
-    if (!isSound(join(dir, DATA_FILE), RECORDS)) throw pageDamaged(dir);
+    if (!isSound(join(dir, DATA_FILE), RECORDS)) throw corruptPageError(dir);
     await emptyLog(dir, lock);
     return true;
   } catch (error) {
@@ -105,16 +105,16 @@ const SALVAGED_AT_ONCE = 5_000;
 
 /** All that can be read, one by one. */
 async function salvage(dir: string, workshop: string, settle: Settle): Promise<void> {
-  const from = new DamagedStorage(dir, join(dir, DATA_FILE), RECORDS, new LogFilesOfDirectory(dir));
+  const from = new CorruptStorage(dir, join(dir, DATA_FILE), RECORDS, new LogFilesOfDirectory(dir));
   const to = await openLmdb({ dir: workshop, isUnfinished: true });
   try {
     const gaps: Gap[] = [];
     for (let start: Key | undefined = ''; start !== undefined; start = gaps.at(-1)?.end) {
-      const gap = await copyUpToDamage(from, to, start);
+      const gap = await copyUpToCorruption(from, to, start);
       if (gap === null) break;
       gaps.push(gap);
     }
-    if (from.isLogDamaged) gaps.push({ start: '', end: KEYS_END });
+    if (from.isLogCorrupt) gaps.push({ start: '', end: KEYS_END });
     await to.commit();
     settle(to, gaps);
   } finally {
@@ -125,7 +125,7 @@ async function salvage(dir: string, workshop: string, settle: Settle): Promise<v
 }
 
 /** Returns where one cannot read on; null: nowhere. */
-async function copyUpToDamage(from: Storage, to: Storage, start: Key): Promise<Gap | null> {
+async function copyUpToCorruption(from: Storage, to: Storage, start: Key): Promise<Gap | null> {
   let count = 0;
   try {
     for (const [key, value] of from.range(start, KEYS_END)) {

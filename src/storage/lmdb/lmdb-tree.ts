@@ -14,7 +14,7 @@ import type { Database, RootDatabase, Transaction } from 'lmdb';
 import { copyOf } from '../../../crdts/bytes.ts';
 import { HearsayError } from '../../../crdts/error.ts';
 import { KEY_BYTES_MAX, type Key, type RangeOptions } from '../../../crdts/store.ts';
-import { DamagedStorage } from '../integrity/corrupt-storage.ts';
+import { CorruptStorage } from '../integrity/corrupt-storage.ts';
 import { decodeNote, encodeNote, type LogNote } from '../wal/log-frames.ts';
 import { KeptFile } from './kept-file.ts';
 import { FORMAT_KEY, LOG_KEY } from '../integrity/lmdb-file.ts';
@@ -24,7 +24,7 @@ import type { Keys, LookingAhead } from '../integrity/checked-reads.ts';
 import { inSlices, isSound, soundness } from '../integrity/soundness.ts';
 import {
   commitFailure,
-  pageDamaged,
+  corruptPageError,
   readerUnseen,
   readFailure,
   storageFull,
@@ -90,8 +90,8 @@ export class LmdbTree implements Tree {
   /** The data file, from the first write on. */
   #file: KeptFile | undefined;
   /** What answers in LMDB's place once the disk has damaged the file. */
-  #damaged: DamagedStorage | undefined;
-  whenDamaged: (error: HearsayError) => void = () => {};
+  #corrupt: CorruptStorage | undefined;
+  whenCorrupt: (error: HearsayError) => void = () => {};
 
   /** Takes over `root`, and closes it. */
   constructor(root: Root, records: Records, settings: LmdbSettings) {
@@ -108,8 +108,8 @@ export class LmdbTree implements Tree {
   get(key: Key): Uint8Array | undefined {
     if (this.#isClosed) throw this.#closed();
     if (!isStorable(key)) return undefined;
-    if (this.#ahead?.leaf(key) === null) this.#giveUp(pageDamaged(this.#settings.dir));
-    if (this.#damaged !== undefined) return this.#damaged.get(key);
+    if (this.#ahead?.leaf(key) === null) this.#giveUp(corruptPageError(this.#settings.dir));
+    if (this.#corrupt !== undefined) return this.#corrupt.get(key);
     try {
       // `getBinary` gives each value memory of its own, which takes as long as to find it.
       const lent = this.#records.getBinaryFast(key);
@@ -122,7 +122,7 @@ export class LmdbTree implements Tree {
 
   range(start: Key, end: Key, options: RangeOptions = {}): Iterable<Entry> {
     if (this.#isClosed) throw this.#closed();
-    if (this.#damaged !== undefined) return this.#damaged.range(start, end, options);
+    if (this.#corrupt !== undefined) return this.#corrupt.range(start, end, options);
     const { reverse = false, limit = Infinity } = options;
     if (this.#ahead !== undefined) return this.#rangeAhead(start, end, reverse, limit);
     return rangeOf(this.#records, this.#failed, start, end, reverse, limit);
@@ -132,7 +132,7 @@ export class LmdbTree implements Tree {
     for (let left = limit; left > 0 && start < end; ) {
       const part = this.#readable(start, end, reverse);
       const entries =
-        this.#damaged?.range(part.start, part.end, { reverse, limit: left }) ??
+        this.#corrupt?.range(part.start, part.end, { reverse, limit: left }) ??
         rangeOf(this.#records, this.#failed, part.start, part.end, reverse, left);
       for (const entry of entries) {
         left--;
@@ -149,7 +149,7 @@ export class LmdbTree implements Tree {
    */
   readonly #readable = (start: Key, end: Key, reverse = false): Keys => {
     const around = this.#ahead?.around(reverse ? end : start, reverse);
-    if (around === null) this.#giveUp(pageDamaged(this.#settings.dir));
+    if (around === null) this.#giveUp(corruptPageError(this.#settings.dir));
     if (around === null || around === undefined) return { start, end };
     if (reverse) return { start: around.start > start ? around.start : start, end };
     return { start, end: around.end < end ? around.end : end };
@@ -158,7 +158,7 @@ export class LmdbTree implements Tree {
   snapshot(): TreeSnapshot {
     if (this.#isClosed) throw this.#closed();
     this.#readable(ANY_KEY, ANY_KEY);
-    if (this.#damaged !== undefined) return this.#damaged.snapshot();
+    if (this.#corrupt !== undefined) return this.#corrupt.snapshot();
     const { dir, isUnseen } = this.#settings;
     if (this.#snapshots.size >= SNAPSHOTS_MAX) {
       const text = `${SNAPSHOTS_MAX} backups, exports and the like read the store in ${dir} already: wait for some to end`;
@@ -188,7 +188,7 @@ export class LmdbTree implements Tree {
 
   /** Lmdb begins to write while it is still being handed the rest. It reads the values later, and holds on to them. */
   write(entries: Iterable<Entry>, note?: LogNote | null): Promise<void> {
-    if (this.#damaged !== undefined) return Promise.reject(pageDamaged(this.#settings.dir));
+    if (this.#corrupt !== undefined) return Promise.reject(corruptPageError(this.#settings.dir));
     if (this.#ahead !== undefined) return this.#writeOnceLooked(entries, note);
     let bytes = 0;
     const written = this.#records.batch(() => {
@@ -257,14 +257,14 @@ export class LmdbTree implements Tree {
 
   /** Whether damage has been come upon. */
   get isDamaged(): boolean {
-    return this.#damaged !== undefined;
+    return this.#corrupt !== undefined;
   }
 
   readonly refuseDamaged = (): void => {
     if (this.#isClosed) throw this.#closed();
     const { dir, dataPath, database } = this.#settings;
-    if (this.#damaged === undefined && !isSound(dataPath, database)) this.#giveUp(pageDamaged(dir));
-    this.#damaged?.refuseDamaged();
+    if (this.#corrupt === undefined && !isSound(dataPath, database)) this.#giveUp(corruptPageError(dir));
+    this.#corrupt?.refuseDamaged();
   };
 
   /** ⚑ damage-first: but a file that is too large to wait for it is in use meanwhile. */
@@ -282,9 +282,9 @@ export class LmdbTree implements Tree {
     const { dir, dataPath, database } = this.#settings;
     try {
       const isGood = await inSlices(soundness(dataPath, database), () =>
-        this.#isClosed || this.#damaged !== undefined ? 'not at all' : this.#isAwaited ? 'soon' : 'at leisure',
+        this.#isClosed || this.#corrupt !== undefined ? 'not at all' : this.#isAwaited ? 'soon' : 'at leisure',
       );
-      if (!isGood) this.#giveUp(pageDamaged(dir));
+      if (!isGood) this.#giveUp(corruptPageError(dir));
     } finally {
       this.#ahead?.close();
       this.#ahead = undefined;
@@ -301,10 +301,10 @@ export class LmdbTree implements Tree {
   /** LMDB must not read the file any more, and what it was read for may be wrong already. */
   #giveUp(failure: HearsayError): void {
     const { dir, dataPath, database } = this.#settings;
-    if (this.#damaged !== undefined) return;
-    this.#damaged = new DamagedStorage(dir, dataPath, database);
+    if (this.#corrupt !== undefined) return;
+    this.#corrupt = new CorruptStorage(dir, dataPath, database);
     for (const snapshot of this.#snapshots) snapshot.fail(failure);
-    this.whenDamaged(failure);
+    this.whenCorrupt(failure);
   }
 
   /** A copy of what is durable as a database of its own in `dir`, without the room that is free. Rejects with LMDB's error. */
@@ -317,7 +317,7 @@ export class LmdbTree implements Tree {
     this.#isClosed = true;
     // LMDB must not be closed under a reader.
     for (const snapshot of [...this.#snapshots]) snapshot.close();
-    await this.#damaged?.close();
+    await this.#corrupt?.close();
     await this.#root.close();
     this.#file?.close();
     await this.#settings.afterClose();

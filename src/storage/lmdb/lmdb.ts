@@ -40,12 +40,12 @@ import type { RootDatabaseOptionsWithPath } from 'lmdb';
 import { HearsayError } from '../../../crdts/error.ts';
 import { forgetLeft, isAsLeft, noteLeft } from '../integrity/clean-shutdown.ts';
 import type { Durability, Storage } from '../contract.ts';
-import { DamagedStorage } from '../integrity/corrupt-storage.ts';
+import { CorruptStorage } from '../integrity/corrupt-storage.ts';
 import { FORMAT_KEY } from '../integrity/lmdb-file.ts';
 import { keyEncoder, LmdbTree, type Records, type Root } from './lmdb-tree.ts';
 import { LogFilesOfDirectory } from '../wal/log-files.ts';
 import { type LogPace, LoggedStorage } from '../wal/logged-storage.ts';
-import { LookedInto } from '../wal/read-only-view.ts';
+import { ReadOnlyView } from '../wal/read-only-view.ts';
 import { LookingAhead } from '../integrity/checked-reads.ts';
 import { syncDirectory, syncStoreDirectory } from '../fsync.ts';
 import { makeOwned } from './owner.ts';
@@ -58,7 +58,7 @@ import { LOCK_FILE, READERS_MAX, refuseTwin } from './reader-table.ts';
 import {
   isFull,
   lmdbFailure,
-  pageDamaged,
+  corruptPageError,
   readerUnseen,
   storageFailed,
   storageFull,
@@ -142,9 +142,9 @@ export async function openLmdb(options: LmdbOptions, machine: Partial<LmdbPlatfo
   if (options.readOnly === true) {
     await refuseMissing(options.dir);
     const tree = await openTree(lmdb, options, platform);
-    return tree instanceof DamagedStorage
+    return tree instanceof CorruptStorage
       ? tree
-      : new LookedInto(options.dir, tree, new LogFilesOfDirectory(options.dir));
+      : new ReadOnlyView(options.dir, tree, new LogFilesOfDirectory(options.dir));
   }
   const lock = await prepareDirectory(options.dir, platform);
   try {
@@ -170,7 +170,7 @@ async function openLogged(
     // The first commits go to the data file, before there is a log whose opening syncs the directory.
     if (isNew) await syncStoreDirectory(dir);
     left = await takeOver(dir, tree, files);
-    if (tree.isDamaged) throw pageDamaged(dir);
+    if (tree.isDamaged) throw corruptPageError(dir);
   } catch (error) {
     await files.close();
     await tree.close();
@@ -285,7 +285,7 @@ async function openTree(
   options: LmdbOptions,
   platform: LmdbPlatform,
   lock?: DirectoryLock,
-): Promise<LmdbTree | DamagedStorage> {
+): Promise<LmdbTree | CorruptStorage> {
   const { dir, mapSizeMax = Infinity, isUnfinished = false } = options;
   let root: Root | undefined;
   let leave: (() => void) | undefined;
@@ -293,20 +293,20 @@ async function openTree(
   try {
     const dataPath = join(dir, DATA_FILE);
     refuseOtherFile(dir, dataPath);
-    const isUnsynced = await refuseTorn(dir, platform);
+    const isUnsynced = await refuseTruncated(dir, platform);
     const isUnseen = lock === undefined && !(await isSeen(dir));
     // ⚑ reader-seen: what LMDB reads while its pages are used again may be anything, also the end of this process.
     if (isUnseen && (await isLocked(dir))) throw readerUnseen(dir);
     if (!isOpenHere(dataPath)) refuseTwin(dir);
     if (lock?.isAfterDeath === false && isAsLeft(dir, dataPath, platform.checkedFirstBytes)) {
       ahead = new LookingAhead(dataPath, RECORDS);
-      if (ahead.isDamaged) throw pageDamaged(dir);
-    } else if (await isDamaged(dir, dataPath, lock, platform)) {
-      if (lock !== undefined) throw pageDamaged(dir);
-      const damaged = new DamagedStorage(dir, dataPath, RECORDS, new LogFilesOfDirectory(dir));
+      if (ahead.isDamaged) throw corruptPageError(dir);
+    } else if (await isCorrupt(dir, dataPath, lock, platform)) {
+      if (lock !== undefined) throw corruptPageError(dir);
+      const corrupt = new CorruptStorage(dir, dataPath, RECORDS, new LogFilesOfDirectory(dir));
       // Where it is damaged as well, the records speak for themselves.
-      if (damaged.beside.size > 0) refuseFormat(dir, Buffer.from(damaged.beside.get(FORMAT_KEY) ?? []));
-      return damaged;
+      if (corrupt.beside.size > 0) refuseFormat(dir, Buffer.from(corrupt.beside.get(FORMAT_KEY) ?? []));
+      return corrupt;
     }
     const way = { isReadOnly: lock === undefined };
     await makeOwned(dir, LOCK_FILE);
@@ -344,7 +344,7 @@ const CHECKED_BYTES_MAX = 2 * 2 ** 30;
  * Whether the disk has damaged pages of it. ⚑ damage-first: before LMDB reads them, since it takes some of them for the end of the store, and
  * others end the process. One that has ended a writer is looked for whatever it costs.
  */
-async function isDamaged(
+async function isCorrupt(
   dir: string,
   dataPath: string,
   lock: DirectoryLock | undefined,
@@ -480,7 +480,7 @@ function foreign(dir: string, why: string): HearsayError {
 }
 
 /** True: an earlier build wrote it with `relaxed` since this machine started, and did not sync it. Of an earlier start: refused. */
-async function refuseTorn(dir: string, { bootId }: LmdbPlatform): Promise<boolean> {
+async function refuseTruncated(dir: string, { bootId }: LmdbPlatform): Promise<boolean> {
   if (!existsSync(join(dir, RELAXED_FILE))) return false;
   const lastBootId = await readFile(join(dir, RELAXED_FILE), 'latin1').catch(() => undefined);
   if (lastBootId === undefined) return false;

@@ -128,8 +128,8 @@ export class LoggedStorage implements Storage {
   #commitCount = 0;
   #failure: HearsayError | undefined;
   #closing: Promise<void> | undefined;
-  #tellDamage!: (error: HearsayError) => void;
-  readonly damage = new Promise<HearsayError>((resolve) => (this.#tellDamage = resolve));
+  #tellCorruption!: (error: HearsayError) => void;
+  readonly damage = new Promise<HearsayError>((resolve) => (this.#tellCorruption = resolve));
   readonly refuseDamaged: () => void;
 
   /** undefined: there were records when the store was opened, or too many came since. */
@@ -142,9 +142,9 @@ export class LoggedStorage implements Storage {
     this.#settings = settings;
     this.#pace = { ...PACE, ...settings.pace };
     this.refuseDamaged = () => tree.refuseDamaged();
-    tree.whenDamaged = (error) => {
+    tree.whenCorrupt = (error) => {
       this.#fail(error);
-      this.#tellDamage(error);
+      this.#tellCorruption(error);
     };
     if (left !== undefined) this.#goOnWith(left);
     else if (isEmpty(tree)) this.#new = new NewRows();

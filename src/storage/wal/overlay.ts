@@ -19,13 +19,13 @@ export const TOMBSTONE = new Uint8Array(0);
 export function* overlaid(newer: Iterable<Entry>, older: Iterable<Entry>, reverse: boolean): Generator<Entry, void> {
   const upper = newer[Symbol.iterator]();
   const lower = older[Symbol.iterator]();
-  let damage: HearsayError | undefined;
+  let corruption: HearsayError | undefined;
   const nextUnder = (): IteratorResult<Entry, void> => {
     try {
       return lower.next();
     } catch (error) {
       if (!(error instanceof HearsayError) || error.code !== 'PageDamaged') throw error;
-      damage = error;
+      corruption = error;
       return { done: true, value: undefined };
     }
   };
@@ -33,7 +33,8 @@ export function* overlaid(newer: Iterable<Entry>, older: Iterable<Entry>, revers
     let over = upper.next();
     let under = nextUnder();
     while (over.done !== true || under.done !== true) {
-      if (damage !== undefined && (over.done === true || isBehind(damage, over.value[0], reverse))) throw damage;
+      if (corruption !== undefined && (over.done === true || isBehind(corruption, over.value[0], reverse)))
+        throw corruption;
       if (over.done === true || (under.done !== true && isBefore(under.value[0], over.value[0], reverse))) {
         yield under.value!;
         under = nextUnder();
@@ -43,7 +44,7 @@ export function* overlaid(newer: Iterable<Entry>, older: Iterable<Entry>, revers
       yield over.value;
       over = upper.next();
     }
-    if (damage !== undefined) throw damage;
+    if (corruption !== undefined) throw corruption;
   } finally {
     upper.return?.();
     lower.return?.();

@@ -18,7 +18,7 @@ import type { LogFiles } from './log-files.ts';
 import type { Entry } from './overlay.ts';
 import { Pending } from './pending.ts';
 import { storageClosed, storageReadOnly } from '../refusals.ts';
-import { logDamaged, logMissing } from '../storage-errors.ts';
+import { corruptLogError, logMissing } from '../storage-errors.ts';
 import type { Tree } from './tree.ts';
 
 /** It may have begun since. */
@@ -34,7 +34,7 @@ export function snapshotOf(dir: string, tree: Tree, files: Pick<LogFiles, 'read'
       if (note === null) return snapshot;
       const { entries, lost } = read === null ? NO_LOG : readLogged(note, read);
       if (lost === null) return entries.size === 0 ? snapshot : new SnapshotWithLog(snapshot, [entries]);
-      if (lost === lostBefore) throw read === null ? logMissing(dir) : logDamaged(dir);
+      if (lost === lostBefore) throw read === null ? logMissing(dir) : corruptLogError(dir);
       lostBefore = lost;
     } catch (error) {
       snapshot.close();
@@ -44,7 +44,7 @@ export function snapshotOf(dir: string, tree: Tree, files: Pick<LogFiles, 'read'
   }
 }
 
-export class LookedInto implements Storage {
+export class ReadOnlyView implements Storage {
   readonly kind = 'lmdb';
   readonly pendingBytes = 0;
   readonly #dir: string;
@@ -62,7 +62,7 @@ export class LookedInto implements Storage {
     this.#tree = tree;
     this.#files = files;
     this.refuseDamaged = () => tree.refuseDamaged();
-    this.damage = new Promise((resolve) => (tree.whenDamaged = resolve));
+    this.damage = new Promise((resolve) => (tree.whenCorrupt = resolve));
   }
 
   get(key: Key): Uint8Array | undefined {

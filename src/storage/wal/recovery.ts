@@ -12,7 +12,7 @@ import type { LogFiles } from './log-files.ts';
 import { type Logged, type LogNote, readLogged } from './log-frames.ts';
 import { moveInto } from './checkpoint.ts';
 import type { Pending } from './pending.ts';
-import { logDamaged, logMissing } from '../storage-errors.ts';
+import { corruptLogError, logMissing } from '../storage-errors.ts';
 import type { Tree } from './tree.ts';
 import type { LogEnd } from './write-log.ts';
 
@@ -65,7 +65,7 @@ function readWhole(dir: string, note: LogNote, files: LogFiles): Logged {
   const read = files.read();
   if (read === null) throw logMissing(dir);
   const logged = readLogged(note, read);
-  if (logged.lost !== null) throw logDamaged(dir);
+  if (logged.lost !== null) throw corruptLogError(dir);
   return logged;
 }
 

@@ -21,7 +21,7 @@ export interface Tree extends Pick<OrderedStore, 'get' | 'range'> {
   /** As that of `Storage`. */
   refuseDamaged(): void;
   /** Called once, in the middle of whatever came upon the damage. */
-  whenDamaged: (error: HearsayError) => void;
+  whenCorrupt: (error: HearsayError) => void;
   /** Idempotent. */
   close(): Promise<void>;
 }
