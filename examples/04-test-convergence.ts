@@ -12,8 +12,8 @@ const guests = ['ann', 'bob', 'eve'];
 /** The app's own function: it takes the store that `open` gives, and the simulated ones. */
 function book<W>(store: AppStore<W>, guest: string): W {
   return store.batch(() => {
-    const writerId = store.set<string>('seat 12');
-    if (writerId.size === 0) writerId.add(guest);
+    const seat = store.set<string>('seat 12');
+    if (seat.size === 0) seat.add(guest);
   });
 }
 
@@ -34,8 +34,8 @@ try {
 const { runs } = testConvergence({
   actions: {
     book: (store, random) => {
-      const writerId = store.register<string>('seat 12');
-      if (writerId.get() === undefined) writerId.set(random.pick(guests));
+      const seat = store.register<string>('seat 12');
+      if (seat.get() === undefined) seat.set(random.pick(guests));
     },
   },
   read: (store) => store.register<string>('seat 12').get() ?? null,
