@@ -1,5 +1,5 @@
 /**
- * A store inside your program, in one directory on your disk: open, write, read, close.
+ * Embeds a store in a program: open a directory, write, read and close.
  *
  *     npx tsx examples/01-embed.ts [directory]
  */
@@ -12,18 +12,18 @@ const dir = process.argv[2] ?? mkdtempSync(join(tmpdir(), 'hearsay-'));
 
 const store = await open({ dir });
 
-// A write is done at once, and durable when it was awaited.
+// A write is visible immediately, and durable once awaited.
 await store.register('greeting').set('hello');
 const { dots } = await store.counter('visits').add(1);
 console.log(`the event ${dots.at(-1)} is on disk`);
 
-// Keys hold typed values; a map's fields are of any type, maps included.
+// Keys hold typed values. A map's fields can have any type, including map.
 const ann = store.map('user:ann');
 ann.set('name', 'Ann');
 ann.field('tags').set().add('admin');
 ann.field('logins').counter().add(2);
 
-// Several writes as one: all of them, or none.
+// A batch stores all of its writes or none.
 await store.batch(() => {
   store.set('basket').add('milk');
   store.counter('items').add(1);
@@ -36,7 +36,7 @@ for (const { key, type, value } of store.scan('', { limit: 10 })) console.log(`$
 
 await store.close();
 
-// What is on disk is there again.
+// The data is still there after reopening.
 const again = await open({ dir });
 console.log('visits:', again.counter('visits').get());
 await again.close();

@@ -1,6 +1,6 @@
 /**
- * Two nodes that keep each other up to date. Here they live in one program; on two machines each would have its own, and
- * `join` would name the other one's address.
+ * Two nodes that replicate to each other. Here both run in one program. On two machines, `join` would name the other
+ * machine's address.
  *
  *     npx tsx examples/02-two-nodes.ts
  */
@@ -9,7 +9,7 @@ import { open } from 'hearsay';
 const kitchen = await open({ storage: 'memory', name: 'kitchen', listen: { port: 0 } });
 const office = await open({ storage: 'memory', name: 'office', join: [kitchen.address as string] });
 
-// What changes anywhere is told here.
+// A watch reports both local and remote changes.
 const seen = (async () => {
   for await (const item of office.watch('shopping')) {
     if (item.type !== 'set') continue;
@@ -20,7 +20,7 @@ const seen = (async () => {
 
 await kitchen.set('shopping').add('milk');
 await kitchen.set('shopping').add('tea');
-// The one who writes knows what others lack: it is in sync when they have it.
+// Await `synced()` on the writer, because only the writer knows what its peers still lack.
 await kitchen.synced();
 console.log('office reads:', [...office.set('shopping').values()]);
 

@@ -1,5 +1,5 @@
 /**
- * Two copies that are written to while they cannot reach each other, and what becomes of it when they can.
+ * Two replicas accept writes while disconnected, then connect and merge.
  *
  *     npx tsx examples/03-offline-then-merge.ts
  */
@@ -8,7 +8,7 @@ import { open } from 'hearsay';
 const desk = await open({ storage: 'memory', name: 'desk', listen: { port: 0 } });
 const laptop = await open({ storage: 'memory', name: 'laptop' });
 
-// Not connected yet: each has only its own copy, and takes reads and writes all the same.
+// The stores are not connected yet. Each reads and writes its own copy.
 desk.map('note').set('title', 'Shopping list');
 desk.set('items').add('milk');
 desk.set('items').add('bread');
@@ -18,7 +18,7 @@ laptop.map('note').set('title', 'Groceries');
 laptop.set('items').add('apples');
 laptop.counter('edits').add(2);
 
-// Now they meet.
+// Connect them.
 laptop.join(desk.address as string);
 await Promise.all([desk.synced(), laptop.synced()]);
 
@@ -27,12 +27,12 @@ for (const store of [desk, laptop]) {
     items: [...store.set('items').values()],
     edits: store.counter('edits').get(),
     title: store.map('note').get('title'),
-    // Both titles are kept until somebody chooses.
+    // Both titles are kept until the next write.
     titles: store.map('note').field('title').register().conflicts(),
   });
 }
 
-// Whoever has seen both decides; that is later than both, whatever the clocks of the machines say.
+// A write that has seen both titles replaces both, regardless of wall clocks.
 await desk.map('note').set('title', 'Groceries and shopping');
 await Promise.all([desk.synced(), laptop.synced()]);
 console.log('laptop now:', laptop.map('note').field('title').register().conflicts());

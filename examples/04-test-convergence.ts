@@ -1,15 +1,17 @@
 /**
- * Testing what you build: a seat can be booked by one guest only. Or can it?
+ * Tests an app's rule that only one guest can book a seat.
  *
- * Each replica checks that the seat is free before it books it. That holds on one replica. Two that do not see each other
- * both find it free, and after they meet the set of guests has two. `testConvergence` finds it, and tells how it came about.
+ * Each replica checks that the seat is free before booking it. Two disconnected replicas both find it free, so the seat
+ * has two guests after they sync. `testConvergence` finds this bug and prints the steps that cause it.
+ *
+ *     npx tsx examples/04-test-convergence.ts
  */
 import type { AppStore } from 'hearsay';
 import { testConvergence } from 'hearsay/testing';
 
 const guests = ['ann', 'bob', 'eve'];
 
-/** The app's own function: it takes the store that `open` gives, and the simulated ones. */
+/** The app's code. `AppStore` accepts both a real store and a simulated one. */
 function book<W>(store: AppStore<W>, guest: string): W {
   return store.batch(() => {
     const seat = store.set<string>('seat 12');
@@ -26,11 +28,11 @@ try {
   });
   console.log('nothing found');
 } catch (error) {
-  // The story: who did what, who saw whom, and the seed that repeats it.
+  // The message lists the actions and syncs, and the seed that reproduces them.
   console.log((error as Error).message);
 }
 
-// A register keeps one winner, and names the losers: the app can tell them.
+// A register has one winner. `conflicts()` also returns the losers, so the app can notify them.
 const { runs } = testConvergence({
   actions: {
     book: (store, random) => {

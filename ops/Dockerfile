@@ -1,10 +1,10 @@
-# A node in a container. Not run here: no container engine was at hand. Its steps were run one by one without one, and
-# test/project/ops.test.ts holds it to its structure.
+# Runs a node in a container. This file has not been built with a container engine. Its steps were run individually, and
+# test/project/ops.test.ts checks its structure.
 #
 #     docker build -f ops/Dockerfile -t hearsay .
 #     docker run -v hearsay:/data -p 7717:7717 -e HEARSAY_KEY hearsay --address http://HOST:7717 --join http://OTHER:7717
 #
-# Containers pass on no multicast, and have addresses that others cannot reach: tell it --join and --address.
+# Pass --join and --address: containers do not forward multicast, and other machines cannot reach their addresses.
 
 FROM node:22-bookworm-slim AS build
 WORKDIR /build
@@ -25,7 +25,7 @@ COPY --from=build /build/node_modules ./node_modules
 COPY --from=build /build/dist/crdts ./dist/crdts
 COPY --from=build /build/dist/src ./dist/src
 COPY --from=build /build/dist/bin ./dist/bin
-# The user that the image brings along; a volume that is new takes over who owns the directory.
+# The base image provides the user `node`. A new volume inherits the owner of /data.
 RUN install -d -o node -g node -m 700 /data && ln -s /app/dist/bin/hearsay.js /usr/local/bin/hearsay
 USER node
 VOLUME /data

@@ -1,12 +1,12 @@
-# Three nodes on one machine, to try a cluster out. Not run here: no container engine was at hand; test/project/ops.test.ts runs the
-# same three commands as processes.
+# A trial cluster of three nodes on one machine. This file has not been run with a container engine.
+# test/project/ops.test.ts runs the same three commands as processes.
 #
 #     docker build -f ops/Dockerfile -t hearsay .
 #     export HEARSAY_KEY=$(docker run --rm --entrypoint hearsay hearsay key create)
 #     docker compose -f ops/compose.yaml up
 #
-# Each node keeps the key in its volume from its first start on. The ports are open to this machine alone; to the nodes, who
-# comes through them is on another machine, and needs a token.
+# Each node saves the key in its volume at its first start. The ports are published on loopback only. Requests through
+# them count as remote and need a token.
 
 x-node: &node
   image: hearsay
@@ -14,7 +14,7 @@ x-node: &node
     context: ..
     dockerfile: ops/Dockerfile
   environment:
-    HEARSAY_KEY: ${HEARSAY_KEY:?the cluster key; docs/guides/OPERATIONS.md says how to make one}
+    HEARSAY_KEY: ${HEARSAY_KEY:?set it to the cluster key; see docs/guides/OPERATIONS.md}
   init: true
   restart: on-failure
   stop_grace_period: 20s

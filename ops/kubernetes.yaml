@@ -1,10 +1,11 @@
-# Three nodes in Kubernetes. Not run here: no cluster was at hand; test/project/ops.test.ts runs the same three commands as processes.
+# Three nodes in Kubernetes. This file has not been run on a Kubernetes cluster. test/project/ops.test.ts runs the same
+# three commands as processes.
 #
 #     kubectl create secret generic hearsay --from-literal=key="$(hearsay key create)"
 #     kubectl apply -f ops/kubernetes.yaml
 #
-# Each pod keeps its volume and its name, hearsay-0.hearsay, and so remains the same member wherever it runs. A claim that is
-# deleted is a lost disk: docs/guides/OPERATIONS.md, "Replace a dead machine".
+# Each pod keeps its volume and name (hearsay-0.hearsay), so it stays the same member wherever it runs. Deleting a claim
+# is like losing a disk: see docs/guides/OPERATIONS.md, "Replace a dead machine".
 
 apiVersion: v1
 kind: Service
@@ -12,7 +13,7 @@ metadata:
   name: hearsay
 spec:
   clusterIP: None
-  # Nodes have to find each other before any of them is ready.
+  # Nodes must find each other before any of them is ready.
   publishNotReadyAddresses: true
   selector: { app: hearsay }
   ports: [{ name: hearsay, port: 7717 }]
@@ -24,7 +25,7 @@ metadata:
 spec:
   serviceName: hearsay
   replicas: 3
-  # All at once: a new one waits for the others.
+  # Start all pods together, because a new node waits for the others.
   podManagementPolicy: Parallel
   selector:
     matchLabels: { app: hearsay }
@@ -38,7 +39,7 @@ spec:
         runAsUser: 1000
         runAsGroup: 1000
         fsGroup: 1000
-        # Otherwise each start opens all files to the group, and a key that others may read is refused (KeyFileExposed).
+        # Otherwise every start makes the key file group-readable, and the node refuses it (KeyFileExposed).
         fsGroupChangePolicy: OnRootMismatch
       containers:
         - name: hearsay

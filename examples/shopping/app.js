@@ -1,6 +1,6 @@
 /**
- * A shopping list for a family. Every phone has the whole list, reads and writes its own copy, and waits for nobody; hearsay makes the
- * copies equal as soon as there is a way. This is the page; what is stored, and how, is in list.js.
+ * A family shopping list. Every phone reads and writes its own full copy without waiting, and hearsay syncs the copies
+ * whenever it can. This file is the user interface. The data model is in list.js.
  */
 import { open } from './hearsay/index.js';
 import { add, itemsOf, removeTicked, takeOne, tick, untick } from './list.js';
@@ -10,15 +10,15 @@ const element = (id) => document.getElementById(id);
 const list = element('list');
 const input = element('name');
 
-// A phone that comes by the link of an invitation is let in with it: there is nothing to do for that here.
+// If the page was opened through an invitation link, `open` redeems the invitation itself.
 const store = await open({ name: 'shopping', join: [new URL('.', location.href).href] }).catch((error) => {
   element('standing').textContent = error.message;
   throw error;
 });
 
-// ---------------------------------------------------------------- what is seen
+// ---------------------------------------------------------------- rendering
 
-/** By key. A row stays the same element, so that nothing jumps, and the focus stays where it is. */
+/** Row elements by key. Reusing them keeps the layout stable and preserves the focus. */
 const rows = new Map();
 
 function draw() {
@@ -38,7 +38,7 @@ function draw() {
 function fill(row, item) {
   const { name, count, ticked } = item;
   const [box, less, more] = row.querySelectorAll('input, button');
-  // What people have typed goes in as text, never as markup.
+  // Insert user input as text, never as markup.
   row.querySelector('.name').textContent = name;
   row.querySelector('.count').textContent = count;
   box.checked = ticked;
@@ -68,7 +68,7 @@ function removeRow(key, row) {
   row.remove();
 }
 
-/** What has become of an item; also for those who do not see the list. */
+/** Redraws, scrolls to the item and announces its state to screen readers. */
 function show(name) {
   draw();
   const item = itemsOf(store).find((each) => each.name === name);
@@ -83,7 +83,7 @@ function tellStanding() {
 let frame = 0;
 let rest = 0;
 
-/** Many changes at once are drawn once. Each of them is only here for a moment: how the list stands is told after that. */
+/** Coalesces changes into one redraw. The status line is delayed, because every write is briefly unsynced. */
 function changed() {
   cancelAnimationFrame(frame);
   frame = requestAnimationFrame(draw);
@@ -91,7 +91,7 @@ function changed() {
   rest = setTimeout(tellStanding, 300);
 }
 
-// ---------------------------------------------------------------- what is done
+// ---------------------------------------------------------------- actions
 
 element('form').onsubmit = (event) => {
   event.preventDefault();
@@ -108,7 +108,7 @@ element('clear').onclick = () => {
   draw();
 };
 
-/** Has the page load without a network as well (sw.js). Browsers do so for https and localhost alone: see README.md. */
+/** Registers sw.js, so that the page loads offline. This needs https or localhost: see README.md. */
 async function keepPage() {
   if (navigator.serviceWorker === undefined) return;
   await navigator.serviceWorker.register('sw.js');
@@ -116,7 +116,7 @@ async function keepPage() {
   const links = Array.from(document.querySelectorAll('link'), ({ href }) => href);
   const loaded = performance.getEntriesByType('resource').map(({ name }) => name);
   active.postMessage([new URL('./', location).href, ...links, ...loaded]);
-  // Or else the browser may remove the list when the disk is full.
+  // Otherwise the browser may evict the list when the disk is full.
   await navigator.storage.persist();
 }
 
@@ -125,5 +125,5 @@ tellStanding();
 void keepPage();
 store.on('status', changed);
 store.on('error', changed);
-// From here, from other tabs, from other phones: all changes come this way.
+// The watch reports changes from this tab, other tabs and other phones.
 for await (const _ of store.watch()) changed();

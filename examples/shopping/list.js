@@ -1,42 +1,43 @@
 /**
- * What the list is in the store. An item is a map under a key of its own:
+ * The data model of the list. Each item is a map under its own key:
  *
  *     item:milk ─▶ name: 'Milk' (a register), count: 2 (a counter), ticked: false (a flag)
  *
- * Each type says what becomes of changes that two phones make at once, so nothing here is about merging. What is offered while somebody
- * types is a set, `known`.
+ * The types define how concurrent changes merge, so this file has no merge code. The set `known` holds the autocomplete
+ * suggestions.
  */
 
-/** Without regard to capitals: "milk" of one phone and "Milk" of another are one item. */
+/** Keys ignore case, so "milk" and "Milk" are one item. */
 const keyOf = (name) => `item:${name.normalize().toLowerCase()}`;
 
 const countOf = (store, key) => store.map(key).field('count').counter();
 
-/** When somebody ticks what somebody else asks for again, `off` wins: nothing that is wanted is overlooked. */
+/** If one user ticks an item while another adds it again, `off` wins, so the new request is not missed. */
 const tickOf = (store, key) => store.map(key).field('ticked').flag({ wins: 'off' });
 
-/** All that is on the list, by name: `{ key, name, count, ticked }`. */
+/** Returns the items as `{ key, name, count, ticked }`, sorted by name. */
 export function itemsOf(store) {
   const items = Array.from(store.scan('item:'), ({ key, value }) => ({ ticked: false, ...value(), key }));
-  // Less than one is left when two phones take off the last one at once.
+  // Concurrent decrements can take the count below one.
   return items.filter(({ count }) => count > 0).sort((a, b) => a.name.localeCompare(b.name));
 }
 
-/** One more of it, whether it is on the list or not. */
+/** Adds one to the item's count, creating the item if needed. */
 export function add(store, name) {
   const key = keyOf(name);
-  // All of this is stored, or nothing.
+  // The batch stores all of these writes or none.
   store.batch(() => {
-    // What was bought begins anew. Deleting takes away what this phone has seen: what another one adds meanwhile stays.
+    // A bought item restarts from zero. The delete removes only what this phone has seen, so concurrent additions
+    // survive.
     if (countOf(store, key).get() < 1 || tickOf(store, key).get()) store.delete(key);
-    // Also what is so already: if somebody deletes the item at this moment, what stays of it is whole.
+    // Write every field, even if unchanged, so that the item survives a concurrent delete complete.
     store.map(key).set('name', name);
     countOf(store, key).add(1);
     tickOf(store, key).disable();
   });
 }
 
-/** One less of it. The last one takes it off the list. */
+/** Subtracts one from the item's count, or removes the item if it was the last. */
 export function takeOne(store, { key, count }) {
   if (count > 1) countOf(store, key).subtract(1);
   else store.delete(key);

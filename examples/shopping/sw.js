@@ -1,16 +1,16 @@
 /**
- * Lets the page load without a network: the browser asks this worker for its files. With a network they come from the node, so that
- * a new version is there at the next load; without one, from a copy.
+ * A service worker that lets the page load offline. Online, files come from the node, so each load gets the latest
+ * version. Offline, they come from a cache.
  */
 const COPY = 'shopping';
 
-/** ms for the node to answer. Away from home its address leads nowhere, and nobody says so. */
+/** How long to wait for the node. Away from home, requests to its address hang instead of failing. */
 const PATIENCE_MS = 2_000;
 
-/** Loads that began with the copy go on with it: old and new files are never mixed. */
+/** Pages that loaded from the cache. They keep using it, so that old and new files are never mixed. */
 const fromCopy = new Set();
 
-/** `v1/` is the store itself, which has its own copy of everything. */
+/** Requests under `v1/` are not cached, because the store keeps its own data. */
 const API = new URL('v1/', location.href).pathname;
 const isOfApp = ({ origin, pathname }) => origin === location.origin && !pathname.startsWith(API);
 
@@ -38,9 +38,9 @@ async function file(request, client) {
   return fetch(request).catch((error) => copy ?? Promise.reject(error));
 }
 
-/** The page says what it has loaded. That is copied: all of it, or nothing. */
+/** The page sends the URLs that it loaded. The worker caches all of them or none. */
 self.addEventListener('message', (event) => {
-  // A page that came from the copy knows the files of then.
+  // A page that loaded from the cache would report an outdated list.
   if (!fromCopy.has(event.source.id)) event.waitUntil(copyAll(event.data).catch(() => {}));
 });
 

@@ -1,4 +1,4 @@
-# For `promtool test rules`: that alerts come, and do not come, when they should.
+# Checks that alerts fire when they should, and only then. Run with `promtool test rules`.
 
 rule_files:
   - alerts.yml
@@ -51,17 +51,17 @@ tests:
         alertname: HearsayNodeDown
         exp_alerts:
           - exp_labels: { severity: page, job: hearsay, instance: ann }
-            exp_annotations: { summary: ann does not answer }
+            exp_annotations: { summary: ann is not responding }
       - eval_time: 12m
         alertname: HearsayMemberDown
         exp_alerts:
           - exp_labels: { severity: ticket, peer: c, name: cem }
-            exp_annotations: { summary: "cem is down, as others see it" }
+            exp_annotations: { summary: "cem is marked down by other members" }
       - eval_time: 15m
         alertname: HearsayNotCatchingUp
         exp_alerts:
           - exp_labels: { severity: ticket, instance: ann, peer: b, name: bob }
-            exp_annotations: { summary: "ann and bob are linked, and have not been equal for 15m 0s" }
+            exp_annotations: { summary: "ann and bob are linked but have been out of sync for 15m 0s" }
       - eval_time: 4m
         alertname: HearsayEventsLost
         exp_alerts: []
@@ -69,16 +69,16 @@ tests:
         alertname: HearsayEventsLost
         exp_alerts:
           - exp_labels: { severity: ticket, instance: ann }
-            exp_annotations: { summary: "ann has found events missing, or records damaged" }
+            exp_annotations: { summary: "ann found missing events or corrupt records" }
       - eval_time: 15m
         alertname: HearsayQuorumsMissed
         exp_alerts:
           - exp_labels: { severity: page, instance: ann }
-            exp_annotations: { summary: "more than 5 % of the waits for a quorum at ann end too late" }
+            exp_annotations: { summary: "More than 5% of quorum waits on ann time out" }
       - eval_time: 10m
         alertname: HearsayDiskAlmostFull
         exp_alerts:
           - exp_labels: { severity: page, instance: ann }
-            exp_annotations: { summary: ann has 476.8MiB left for its store }
+            exp_annotations: { summary: ann has 476.8MiB of disk space left }
           - exp_labels: { severity: page, instance: bob }
-            exp_annotations: { summary: bob has 46.57GiB left for its store }
+            exp_annotations: { summary: bob has 46.57GiB of disk space left }

@@ -1,5 +1,5 @@
-# What Prometheus asks of the nodes. The token: `hearsay token create prometheus --mode read` on any member, saved where
-# Prometheus alone can read it. On the machine of the node itself none is needed.
+# Scrapes the nodes. Create the token with `hearsay token create prometheus --mode read` on any member, and save it where
+# only Prometheus can read it. Scrapes from the node's own machine need no token.
 
 global:
   scrape_interval: 15s
