@@ -30,7 +30,7 @@ export function add(store, name) {
     // A bought item restarts from zero. The delete removes only what this phone has seen, so concurrent additions
     // survive.
     if (countOf(store, key).get() < 1 || tickOf(store, key).get()) store.delete(key);
-    // Write every field, even if unchanged, so that the item survives a concurrent delete complete.
+    // Write every field, even if unchanged, so that a concurrent delete cannot leave a partial item.
     store.map(key).set('name', name);
     countOf(store, key).add(1);
     tickOf(store, key).disable();
