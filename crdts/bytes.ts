@@ -1,9 +1,9 @@
 /**
- * Reading and writing bytes: variable-length integers, byte strings, UTF-8. What every encoding here is made of.
+ * Reads and writes variable-length integers, byte strings and UTF-8. Every encoding in the project builds on these.
  *
- * Why our own: the data model has no dependencies, stored records and paths must sort and compare as bytes, and what a peer or
- * a disk hands us is checked at every step: a `Reader` never reads past its end, never allocates by a length it has not
- * checked, and says `Malformed` instead of returning nonsense.
+ * We use no library for three reasons. The data model has no dependencies. Stored records and paths must sort and
+ * compare as bytes. Input from a peer or a disk must be validated at every step: a `Reader` never reads past its end,
+ * never allocates from an unchecked length, and throws `Malformed` on invalid input.
  */
 import { HearsayError } from './error.ts';
 
@@ -12,29 +12,29 @@ const encoder = new TextEncoder();
 
 export const encodeUtf8 = (text: string): Uint8Array => encoder.encode(text);
 
-/** Stands before a byte that is 00 or 01 itself, written as one more. */
+/** Escape byte: 00 is written as 01 01, and 01 as 01 02. */
 export const ESCAPE = 1;
 
 const SLAB_BYTES = 8192;
 const SMALL_BYTES_MAX = SLAB_BYTES / 8;
-/** Of the buffer for large pieces. */
+/** A buffer that has grown beyond this size is not reused. */
 const KEPT_BYTES_MAX = 2 ** 18;
 
-/** From here on bytes are escaped eight at a time: large values are mostly what needs no escape. */
+/** Input of at least this length is scanned eight bytes at a time, because few bytes of a large value need escaping. */
 const LONG_BYTES_MIN = 256;
 
 /**
- * Appends to a buffer that grows by doubling, and gives out what was written. Reusable.
+ * A reusable writer that appends to a buffer, which grows by doubling.
  *
- * Small pieces are not copied: they stay where they were written, and the next one begins behind them. An array with
- * memory of its own costs a microsecond to make and to collect, and every write makes three. A small value that is kept
- * alone keeps its slab, as with Node's Buffers.
+ * Small results are not copied. They are views of a shared slab, and the next result starts after them. An array with
+ * its own memory takes a microsecond to allocate and collect, and every write needs three. As with Node's Buffers,
+ * retaining one small value retains its whole slab.
  */
 export class Writer {
   #bytes: Uint8Array = new Uint8Array(0);
-  /** That of `#bytes`: to ask them for it, as `subarray` does, takes longer than to make a view. */
+  /** Caches `#bytes.buffer`. Fetching it, as `subarray` does, is slower than creating a view. */
   #memory = this.#bytes.buffer;
-  /** Where the piece that is being written begins; before it lies what was given out. */
+  /** Offset of the result being written. The bytes before it belong to earlier results. */
   #start = 0;
   #at = 0;
 
@@ -47,7 +47,7 @@ export class Writer {
     return this;
   }
 
-  /** What was written, the caller's to keep; the writer is as after `reset`. */
+  /** Returns the written bytes, which the caller may keep, and resets the writer. */
   finish(): Uint8Array {
     const piece = this.view();
     const { length } = this.#bytes;
@@ -57,17 +57,17 @@ export class Writer {
       return piece;
     }
     this.reset();
-    // A buffer that has grown is for the next large piece. Small ones would keep all of it.
+    // Keep a grown buffer only for the next large result. A small result would retain all of it.
     if (isSmall || length > KEPT_BYTES_MAX) this.#grow(0);
     return new Uint8Array(piece);
   }
 
-  /** What was written, in the writer's own memory: valid until it is used again. */
+  /** Returns a view of the written bytes. It is valid until the writer is used again. */
   view(): Uint8Array {
     return new Uint8Array(this.#memory, this.#start, this.length);
   }
 
-  /** What was written, as a byte string. */
+  /** Returns the written bytes as a byte string. */
   finishString(): string {
     return toByteString(this.view());
   }
@@ -78,7 +78,7 @@ export class Writer {
 
   #grow(count: number): void {
     const written = this.view();
-    // A large value comes at once, and little after it: twice its size would mostly be for the garbage collector.
+    // Do not double `count`: a large value arrives in one call and little follows it.
     this.#bytes = new Uint8Array(Math.max(SLAB_BYTES, 2 * written.length + count + 99));
     this.#memory = this.#bytes.buffer;
     this.#bytes.set(written);
@@ -91,18 +91,19 @@ export class Writer {
     this.#bytes[this.#at++] = value;
   }
 
-  /** An integer of 0 … 2^53 − 1, 7 bits a byte, least first. */
+  /** Writes an integer in 0 … 2^53 − 1, 7 bits per byte, least significant first. */
   varint(value: number): void {
     this.#reserve(8);
     const target = this.#bytes;
     let at = this.#at;
-    // `|` sees the low 32 bits of any integer, and the array keeps 8 of them; `%` of a timestamp is a call into the C library.
+    // `|` uses the low 32 bits of any integer, and the array keeps 8 of them. `%` on a timestamp would call the C
+    // library.
     for (; value > 0x7f; value = Math.floor(value / 128)) target[at++] = value | 0x80;
     target[at] = value;
     this.#at = at + 1;
   }
 
-  /** An integer of ±(2^52 − 1): small magnitudes of either sign are short. */
+  /** Writes an integer within ±(2^52 − 1). Small magnitudes of either sign take few bytes. */
   zigzag(value: number): void {
     this.varint(value < 0 ? -2 * value - 1 : 2 * value);
   }
@@ -113,13 +114,13 @@ export class Writer {
     this.#at += value.length;
   }
 
-  /** The bytes with every 00 and 01 written as two, so that a 00 can end them. */
+  /** Writes the bytes with 00 and 01 escaped, so that a 00 can terminate them. */
   escaped(value: Uint8Array): void {
     this.#reserve(2 * value.length);
     this.#at = copyEscaped(value, this.#bytes, this.#at, true);
   }
 
-  /** Its length, then the bytes. */
+  /** Writes the length, then the bytes. */
   blob(value: Uint8Array): void {
     this.varint(value.length);
     this.bytes(value);
@@ -133,7 +134,7 @@ export class Writer {
     this.#at = at;
   }
 
-  /** As `byteString`, of ASCII. */
+  /** Like `byteString`, but faster for long ASCII strings. */
   ascii(value: string): void {
     if (value.length < LONG_BYTES_MIN) return this.byteString(value);
     this.#reserve(value.length);
@@ -147,8 +148,8 @@ export class Writer {
 }
 
 /**
- * Copies `from` to `start` in `to`, with each 00 and 01 as two bytes; or takes that back, and throws `Malformed` for what was not written so.
- * Returns where it ends.
+ * Copies `from` into `to` at offset `start`, and returns the end offset. Escapes each 00 and 01 if `isEscaping`.
+ * Otherwise unescapes them, and throws `Malformed` on an invalid escape sequence.
  */
 export function copyEscaped(from: Uint8Array, to: Uint8Array, start: number, isEscaping: boolean): number {
   const { length } = from;
@@ -161,7 +162,7 @@ export function copyEscaped(from: Uint8Array, to: Uint8Array, start: number, isE
       const right = words!.getInt32(i + 4, true);
       target.setInt32(at, left, true);
       target.setInt32(at + 4, right, true);
-      // The lowest bit that is set is in the first byte below 2.
+      // The lowest set bit lies in the first byte that is less than 2.
       const inLeft = (left - 0x02020202) & ~left & 0x80808080;
       const found = inLeft || (right - 0x02020202) & ~right & 0x80808080;
       if (found === 0) continue;
@@ -187,14 +188,14 @@ export function copyEscaped(from: Uint8Array, to: Uint8Array, start: number, isE
 
 const pieces = new Writer();
 
-/** A copy that keeps nothing large in memory. */
+/** Returns a copy that does not retain a large buffer. */
 export function copyOf(bytes: Uint8Array): Uint8Array {
   if (bytes.length > SMALL_BYTES_MAX) return new Uint8Array(bytes);
   pieces.reset().bytes(bytes);
   return pieces.finish();
 }
 
-/** Reads what a `Writer` wrote; throws `Malformed` on anything else. */
+/** Reads what a `Writer` wrote. Throws `Malformed` on any other input. */
 export class Reader {
   readonly #bytes: Uint8Array;
   at: number;
@@ -213,7 +214,7 @@ export class Reader {
   }
 
   peek(): number {
-    refuseUnless(!this.done, 'too short');
+    refuseUnless(!this.done, 'truncated');
     return this.#bytes[this.at] as number;
   }
 
@@ -240,9 +241,9 @@ export class Reader {
     return value % 2 === 0 ? value / 2 : -(value + 1) / 2;
   }
 
-  /** A view of the next `count` bytes: the reader's own memory, not a copy. */
+  /** Returns a view of the next `count` bytes, not a copy. */
   bytes(count: number): Uint8Array {
-    refuseUnless(count <= this.left, 'too short');
+    refuseUnless(count <= this.left, 'truncated');
     this.at += count;
     return this.#bytes.subarray(this.at - count, this.at);
   }
@@ -251,13 +252,13 @@ export class Reader {
     return this.bytes(this.varint());
   }
 
-  /** As `blob`, but a copy, which keeps nothing else in memory. */
+  /** Like `blob`, but returns a copy that does not retain the reader's buffer. */
   blobCopy(): Uint8Array {
     return copyOf(this.blob());
   }
 
   byteString(count: number): string {
-    refuseUnless(count <= this.left, 'too short');
+    refuseUnless(count <= this.left, 'truncated');
     return byteStringAt(this.#bytes, this.at, (this.at += count));
   }
 
@@ -265,29 +266,31 @@ export class Reader {
     return this.byteString(this.varint());
   }
 
-  /** Where `byte` stands next, from the current position on; throws when it does not. */
+  /** Returns the offset of the first `byte` at or after `from`. Throws `Malformed` if there is none. */
   find(byte: number, from: number): number {
     const at = this.#bytes.indexOf(byte, from);
-    refuseUnless(at >= 0, 'too short');
+    refuseUnless(at >= 0, 'truncated');
     return at;
   }
 }
 
-/** The code every unreadable byte ends in: from a peer it is refused and counted, from a disk it is reported. */
-export const malformed = (what: string): HearsayError => new HearsayError('Malformed', `malformed bytes: ${what}`);
+/**
+ * The error for all undecodable input. Input from a peer is rejected and counted. Input from a disk is reported. `what`
+ * names the thing being read, or the defect.
+ */
+export const malformed = (what: string): HearsayError => new HearsayError('Malformed', `Malformed data: ${what}.`);
 
-/** Throws `Malformed`, naming what was being read, unless all is as a `Writer` would have written it. */
+/** Throws `Malformed` unless `isGood`. `what` names the thing being read. */
 export function refuseUnless(isGood: boolean, what: string): asserts isGood {
   if (!isGood) throw malformed(what);
 }
 
-/** The integer itself; throws `Malformed` beyond ±(2^53 − 1). */
+/** Returns `value`. Throws `Malformed` if it is beyond ±(2^53 − 1). */
 export function safeInteger(value: number): number {
   refuseUnless(Number.isSafeInteger(value), 'an integer');
   return value;
 }
 
-/** All parts, one after the other. */
 export function concat(parts: readonly Uint8Array[]): Uint8Array {
   const whole = new Uint8Array(parts.reduce((sum, part) => sum + part.length, 0));
   let at = 0;
@@ -298,31 +301,34 @@ export function concat(parts: readonly Uint8Array[]): Uint8Array {
   return whole;
 }
 
-/** A call takes only so many arguments. */
+/** A function call accepts a limited number of arguments. */
 const CHARS_AT_ONCE = 4096;
-/** For short strings, by their length: a call takes a plain array in less than half the time of a view. */
+/**
+ * Scratch arrays for short strings, by length. A call with a plain array takes less than half the time of one with a
+ * view.
+ */
 const codesByCount = Array.from({ length: 64 }, (_, count) => [...new Uint8Array(count)]);
 
-/** Bytes as a string of char codes 0–255. */
+/** Converts bytes to a string of char codes 0–255. */
 export const toByteString = (bytes: Uint8Array): string => byteStringAt(bytes, 0, bytes.length);
 
-/** The same of a part: `from` and `to` lie within them. */
+/** Like `toByteString`, for the bytes from `from` up to `to`. Both must be in bounds. */
 export function byteStringAt(bytes: Uint8Array, from: number, to: number): string {
   const half = (from + to) >>> 1;
   if (to - from > CHARS_AT_ONCE) return byteStringAt(bytes, from, half) + byteStringAt(bytes, half, to);
   const codes = codesByCount[to - from];
   if (codes !== undefined) for (let i = from; i < to; i++) codes[i - from] = bytes[i] as number;
-  // `apply`, not `...`: nine times as fast, and every path that is read goes through here.
+  // `apply` is nine times as fast as `...`, and every path that is read passes through here.
   return String.fromCharCode.apply(null, codes ?? (bytes.subarray(from, to) as unknown as number[]));
 }
 
-/** A string of char codes 0–255 as bytes. */
+/** Converts a string of char codes 0–255 to bytes. */
 export function fromByteString(text: string): Uint8Array {
   pieces.reset().byteString(text);
   return pieces.finish();
 }
 
-/** UTF-8 bytes as text; throws `Malformed` for bytes that are not UTF-8. */
+/** Decodes UTF-8. Throws `Malformed` if the bytes are not valid UTF-8. */
 export function decodeUtf8(bytes: Uint8Array): string {
   if (bytes.length < 64 && bytes.every((byte) => byte < 0x80)) return toByteString(bytes);
   try {

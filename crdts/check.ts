@@ -1,5 +1,6 @@
 /**
- * Is what a stranger sent a record at all? Asked once, before anything is joined, so that what is stored can be read.
+ * Validates a record received from another replica. This runs once, before the join, so that everything stored can be
+ * read back.
  */
 import { ESCAPE, refuseUnless } from './bytes.ts';
 import { parsePath, SYSTEM } from './path.ts';
@@ -8,7 +9,7 @@ import { checkCounterEntry } from './types/counter.ts';
 import { decodeValue } from './types/register.ts';
 import { BYTES, END, TEXT } from './value.ts';
 
-/** Throws `Malformed` for a path of no type, a dot that is there twice, or a payload that its type does not write. */
+/** Throws `Malformed` if the path has no valid type, a dot occurs twice, or a payload is invalid for its type. */
 export function checkRecord({ path, entries }: SentRecord): void {
   const type = path.startsWith(SYSTEM) || PLAIN_REGISTER.test(path) ? 'register' : parsePath(path).type;
   refuseUnless(entries.length < 2 || namesOf(entries).size === entries.length, 'a record');
@@ -24,17 +25,17 @@ export function checkRecord({ path, entries }: SentRecord): void {
   }
 }
 
-/** What most records are, in ASCII: to parse the path takes twenty times as long. */
+/** Fast path for the most common record, a register with an ASCII key. Parsing the path takes twenty times as long. */
 const PLAIN_REGISTER = /^0[\x02-\x7f]*\0r$/;
 
-/** As `decodeValue`, and makes nothing of bytes, which may be many, or of text in ASCII. */
+/** Validates like `decodeValue`, but allocates nothing for byte arrays, which may be large, or for ASCII text. */
 function checkValue(payload: Uint8Array): void {
   const isText = payload[0] === TEXT;
   if (isText || payload[0] === BYTES) {
     const last = payload.length - 1;
     const plainMax = isText ? 0x7f : 0xff;
     let at = 1;
-    // `every` takes five times as long, and so does `indexOf` of a short value.
+    // `every` takes five times as long as this loop, and so does `indexOf` on a short value.
     for (; at < last; at++) {
       const byte = payload[at] as number;
       if (byte > ESCAPE && byte <= plainMax) continue;

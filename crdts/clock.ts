@@ -1,15 +1,18 @@
 /**
- * A clock: the set of dots a replica has seen, kept as intervals per actor. A version vector that can have gaps.
+ * A clock is the set of dots that a replica has seen, stored as intervals per actor. It is a version vector that can
+ * have gaps.
  *
- * Why gaps: pushes overtake each other and bring single events ("a9 of node A, not yet a1–a8"); a plain version vector
- * could not say so without lying. Gaps close when a round completes, so that a clock at rest is one interval an actor.
+ * Gaps are needed because pushes overtake each other and deliver single events, such as event 9 of actor A before
+ * events 5–8. A plain version vector cannot represent that. Gaps close when an anti-entropy round completes, so a clock
+ * at rest has one interval per actor.
  *
  *     {A: 1–4, 9} ∪ {A: 5–8, B: 1} = {A: 1–9, B: 1}
  *
- * Always true: the intervals of an actor are sorted, not empty, and neither touch nor overlap.
- * Costs: `has` and `add` are O(log intervals of the actor); whole-clock operations O(actors + intervals).
+ * Invariant: the intervals of an actor are sorted and non-empty, and neither touch nor overlap.
+ * Costs: `has` and `add` are O(log intervals of the actor). Whole-clock operations are O(actors + intervals).
  *
- * Source: Gonçalves et al., *Concise server-wide causality management* (2015), §4; intervals as in Malkhi, Terry (2005).
+ * Source: Gonçalves et al., *Concise server-wide causality management* (2015), §4; intervals as in Malkhi, Terry
+ * (2005).
  */
 import { type Reader, refuseUnless, safeInteger, type Writer } from './bytes.ts';
 import type { Actor, Dot } from './dot.ts';
@@ -18,12 +21,12 @@ import type { Actor, Dot } from './dot.ts';
 type Intervals = number[];
 
 /**
- * Bounds of one actor that are added or removed one by one. Each may move all that lie behind it, so that of two clocks with gaps
- * between each other's dots the time would grow with the square; more are merged in one pass.
+ * Up to this many bounds of one actor are added or removed one at a time. More are merged in a single pass. Each single
+ * change may shift all later bounds, which takes quadratic time for two clocks with interleaved dots.
  */
 const SINGLE_BOUNDS_MAX = 128;
 
-/** Anything that can say whether it contains a dot: a clock, or a clock with a record's residue. */
+/** A set of dots that supports membership tests: a clock, or a clock plus a record's causal context. */
 export interface DotSet {
   has(actor: Actor, n: number): boolean;
 }
@@ -43,12 +46,12 @@ export class Clock implements DotSet {
     return covers(this.#actors.get(actor), n, n);
   }
 
-  /** The greatest n of `actor`, 0 when there is none. */
+  /** Returns the greatest n of `actor`, or 0 if there is none. */
   max(actor: Actor): number {
     return this.#actors.get(actor)?.at(-1) ?? 0;
   }
 
-  /** Adds `from`–`to` (inclusive) of `actor`; true when that changed anything. */
+  /** Adds the dots `from`–`to` (inclusive) of `actor`. Returns true if the clock changed. */
   add(actor: Actor, from: number, to: number = from): boolean {
     const intervals = this.#actors.get(actor);
     if (intervals === undefined) {
@@ -76,7 +79,7 @@ export class Clock implements DotSet {
       this.#addInOrder(actor, more, more.length > SINGLE_BOUNDS_MAX ? this.#takeFrom(actor, more[0] as number) : []);
   }
 
-  /** Takes away the intervals that end at `n` or later, and returns them. */
+  /** Removes and returns the intervals that end at or after `n`. */
   #takeFrom(actor: Actor, n: number): Intervals {
     const intervals = this.boundsOf(actor);
     const taken = intervals.slice(firstEndingAtOrAfter(intervals, n));
@@ -84,7 +87,7 @@ export class Clock implements DotSet {
     return taken;
   }
 
-  /** The lists are gone through side by side: behind `#takeFrom` each interval comes last, where nothing has to move. */
+  /** Merges two sorted lists into the clock. After `#takeFrom`, every interval is appended, so nothing shifts. */
   #addInOrder(actor: Actor, one: Intervals, other: Intervals): void {
     for (let i = 0, j = 0; i < one.length || j < other.length; )
       if (j === other.length || (one[i] ?? Infinity) < (other[j] as number))
@@ -94,7 +97,7 @@ export class Clock implements DotSet {
 
   removeAll(other: Clock): void {
     if (other === this) return this.clear();
-    // Over the shorter of the two: what is missing is often a handful beside thousands of ended actors.
+    // Iterate over the smaller clock. One often has a handful of actors and the other thousands of ended ones.
     for (const actor of [...(other.actorCount < this.actorCount ? other : this).actors()]) {
       const cuts = other.boundsOf(actor);
       if (cuts.length > SINGLE_BOUNDS_MAX)
@@ -113,14 +116,14 @@ export class Clock implements DotSet {
     return copy;
   }
 
-  /** The dots here that `other` lacks, as a new clock. */
+  /** Returns a new clock with the dots of this one that `other` lacks. */
   minus(other: Clock): Clock {
     const rest = this.clone();
     rest.removeAll(other);
     return rest;
   }
 
-  /** The dots in both, as a new clock. */
+  /** Returns a new clock with the dots that are in both. */
   intersect(other: Clock): Clock {
     return this.minus(this.minus(other));
   }
@@ -143,19 +146,19 @@ export class Clock implements DotSet {
     return this.#actors.keys();
   }
 
-  /** Calls `visit` for every interval, `from` and `to` inclusive; the clock may not change meanwhile. */
+  /** Calls `visit` for every interval, with inclusive bounds. `visit` must not change the clock. */
   forEach(visit: (actor: Actor, from: number, to: number) => void): void {
     for (const [actor, intervals] of this.#actors) {
       for (let i = 0; i < intervals.length; i += 2) visit(actor, intervals[i] as number, intervals[i + 1] as number);
     }
   }
 
-  /** The bounds of one actor's intervals, one behind the other: this clock's own, to be read at once. */
+  /** Returns the flat bounds of one actor's intervals. This is the internal array: read it before the clock changes. */
   boundsOf(actor: Actor): readonly number[] {
     return this.#actors.get(actor) ?? [];
   }
 
-  /** The intervals of one actor, `from` and `to` inclusive; a copy. */
+  /** Returns a copy of one actor's intervals, with inclusive bounds. */
   intervalsOf(actor: Actor): { from: number; to: number }[] {
     const bounds = this.boundsOf(actor);
     const intervals = [];
@@ -164,7 +167,10 @@ export class Clock implements DotSet {
     return intervals;
   }
 
-  /** From the actor's first dot on, as far as no gap is longer than `gapMax`; null when the actor has none. */
+  /**
+   * Returns the range from the actor's first dot up to the first gap longer than `gapMax`, or null if the actor has no
+   * dots.
+   */
   firstRun(actor: Actor, gapMax: number): { from: number; to: number } | null {
     const intervals = this.#actors.get(actor);
     if (intervals === undefined) return null;
@@ -180,7 +186,7 @@ export class Clock implements DotSet {
     return count;
   }
 
-  /** About 12 bytes for an actor without gaps: 8 for its name, the rest for a variable-length interval. */
+  /** An actor without gaps takes about 12 bytes: 8 for its id and the rest for a variable-length interval. */
   write(writer: Writer): void {
     writer.varint(this.#actors.size);
     for (const [actor, intervals] of this.#actors) {
@@ -201,7 +207,7 @@ export class Clock implements DotSet {
   }
 }
 
-/** Every dot. For small clocks: one of a million events yields a million dots. */
+/** Yields every dot. Use it only on small clocks: a clock of a million events yields a million dots. */
 export function* dotsOf(clock: Clock): Generator<Dot> {
   for (const actor of clock.actors()) {
     for (const { from, to } of clock.intervalsOf(actor)) for (let n = from; n <= to; n++) yield { actor, n };
@@ -214,9 +220,9 @@ export function dotCountOf(clock: Clock): number {
   return count;
 }
 
-/** The parts of `from`–`to` of `actor` that are not in `clock`, in order. */
+/** Returns the parts of `from`–`to` of `actor` that are not in `clock`, in order. */
 export function gapsIn(clock: Clock, actor: Actor, from: number, to: number): { from: number; to: number }[] {
-  // Asked for every dot that is learned: no clocks are built here.
+  // This runs for every new dot, so it builds no clocks.
   const intervals = clock.boundsOf(actor);
   const gaps: { from: number; to: number }[] = [];
   let next = from;
@@ -233,8 +239,9 @@ export function gapsIn(clock: Clock, actor: Actor, from: number, to: number): { 
 }
 
 /**
- * As `all.minus(known)`, where it does no harm that something known is left: an interval that would fall into many pieces stays whole. So it costs
- * what `all` has, however many gaps `known` has; and it is empty just when `known` contains all.
+ * Approximates `all.minus(known)` for callers that tolerate extra known dots. An interval that would split into many
+ * pieces is kept whole. The cost therefore depends on `all`, not on the number of gaps in `known`. The result is empty
+ * if and only if `known` contains `all`.
  */
 export function roughlyMinus(all: Clock, known: Clock): Clock {
   const rest = new Clock();
@@ -246,10 +253,13 @@ export function roughlyMinus(all: Clock, known: Clock): Clock {
   return rest;
 }
 
-/** More: residue is larger during a first fetch. Fewer: it names what is known more often. At least 1. */
+/**
+ * Higher values make causal contexts larger during an initial sync. Lower values leave known dots in them more often.
+ * At least 1.
+ */
 const PIECES_MAX = 16;
 
-/** What is in `all` and not in `less`. */
+/** Returns the intervals of `all` minus `less`. */
 function difference(all: Intervals, less: readonly number[]): Intervals {
   const rest: Intervals = [];
   for (let i = 0; i < all.length; i += 2) {
@@ -264,14 +274,14 @@ function difference(all: Intervals, less: readonly number[]): Intervals {
   return rest;
 }
 
-/** As `Clock.write`, of a clock that has this actor alone. */
+/** Like `Clock.write` for a clock that contains only `actor`. */
 export function writeActor(writer: Writer, clock: Clock, actor: Actor): void {
   writer.varint(1);
   writer.byteString(actor);
   writeIntervals(writer, clock.boundsOf(actor));
 }
 
-/** How many, then the distances from each bound to the next: a handful of bytes for an actor without gaps. */
+/** Writes the count, then the distance from each bound to the next. An actor without gaps takes a few bytes. */
 function writeIntervals(writer: Writer, intervals: readonly number[]): void {
   writer.varint(intervals.length / 2);
   let last = 0;
@@ -285,7 +295,7 @@ function readIntervals(reader: Reader): Intervals {
   const intervals: Intervals = [];
   let last = -1;
   for (let left = reader.varint(); left > 0; left--) {
-    // A beginning leaves a gap of at least one dot, and is at least 1.
+    // An interval starts at 1 or later, and leaves a gap of at least one dot after the previous one.
     const from = safeInteger(Math.max(last, 0) + reader.varint());
     const to = safeInteger(from + reader.varint());
     refuseUnless(from > last + 1, 'a clock');
@@ -296,9 +306,9 @@ function readIntervals(reader: Reader): Intervals {
   return intervals;
 }
 
-/** The index (even) of the first interval whose end is >= n; the length when there is none. */
+/** Returns the (even) index of the first interval whose end is >= n, or the array length if there is none. */
 function firstEndingAtOrAfter(intervals: readonly number[], n: number): number {
-  // Not `firstIndex`: this is asked ten times for each record that is synced, and a function made for each costs more than the search.
+  // Avoids `firstIndex`: this runs ten times per synced record, and creating a closure costs more than the search.
   let low = 0;
   for (let high = intervals.length; low < high; ) {
     const middle = ((low + high) >> 2) << 1;
@@ -331,7 +341,7 @@ function insert(intervals: Intervals, from: number, to: number): boolean {
 
 function cut(intervals: Intervals, from: number, to: number): void {
   const first = firstEndingAtOrAfter(intervals, from);
-  // The common case by far: an interval is worked off from its front.
+  // The common case by far: an interval is consumed from its front.
   if (from === intervals[first] && from <= to && to < (intervals[first + 1] as number)) {
     intervals[first] = to + 1;
     return;

@@ -1,16 +1,19 @@
 /**
- * What is told of a record that the disk has damaged. Bytes from a peer that make no sense are `Malformed`, and refused. Those of a record
- * that was stored made sense once: what they say now is nobody's, and others have to be read all the same.
+ * The error for a record that is corrupt on disk. Undecodable bytes from a peer are `Malformed` and are rejected. A
+ * stored record was valid when it was written, so failing to decode it means corruption. Other records must remain
+ * readable.
  */
 import { HearsayError } from './error.ts';
 import type { Path } from './path.ts';
 
 export const corruptRecordError = (path: Path, cause?: unknown): HearsayError => {
-  const text = 'the disk has damaged this record: it is fetched again from the next peer that is connected';
+  const text = 'This record is corrupt on disk. It will be refetched from the next connected peer.';
   return new HearsayError('RecordDamaged', text, { path }, cause);
 };
 
-/** What `read` makes of a record that is stored at `path`, or of its name. Throws `RecordDamaged` in the place of `Malformed`. */
+/**
+ * Runs `read`, which decodes the record stored at `path` or the path itself. Converts `Malformed` to `RecordDamaged`.
+ */
 export function readStored<Result>(path: Path, read: () => Result): Result {
   try {
     return read();

@@ -1,4 +1,4 @@
-/** CRC-32 as in zip and PNG files: for bytes that a library would take for something else, where a bit of them has flipped. */
+/** CRC-32, as in zip and PNG files. It detects flipped bits in data that a library would otherwise misinterpret. */
 
 const TABLE = Int32Array.from({ length: 256 }, (_, byte) => {
   let rest = byte;

@@ -1,15 +1,16 @@
 /**
- * The log of a document: the changes that another library makes of it, as bytes, each a chunk. What a chunk means only that library knows; here
- * they are kept, synced, and now and then replaced by one that has them all.
+ * The log of a document stores the changes that another library produces, as opaque chunks of bytes. Only that library
+ * interprets a chunk. The log stores and syncs chunks, and occasionally replaces several with one that contains them
+ * all.
  *
- *     note ──▶ [state of Monday] [keystroke] [keystroke] [keystroke]
- *                     └──────────────── replace ────────────┘ ──▶ [state of now]
+ *     note ──▶ [Monday's state] [keystroke] [keystroke] [keystroke]
+ *                     └──────────────── replace ───────────┘ ──▶ [current state]
  *
- * A change costs its own bytes here and on the wire, whatever the length of the document. Chunks lie in *slots*, which are used again once they
- * are free, so that a long life leaves no more behind than a short one.
+ * A change costs only its own bytes, on disk and on the wire, regardless of the document's size. Chunks are stored in
+ * *slots*, which are reused once free, so a long-lived document leaves no more garbage than a new one.
  *
- * Always true: a chunk is read whole and as it was written, or not at all. `replace` takes away what it was given and nothing else: what came in
- * between stays.
+ * Invariant: a chunk is read complete and unmodified, or not at all. `replace` removes only the chunks passed to it,
+ * and keeps those that arrived in the meantime.
  */
 import { Reader, Writer } from './bytes.ts';
 import { chunksPrefix, isMarker, kindOfField, type Marker, markerPath, slotPath } from './chunk-path.ts';
@@ -23,38 +24,43 @@ import { addChunk, replaceChunks } from './types/chunks.ts';
 import { decodeValue, removeRecord } from './types/register.ts';
 import { crc32 } from './crc32.ts';
 
-/** Longer ones are kept in parts of this length: escaped, a value has twice as many bytes at worst, and no more than 1 MiB. */
+/**
+ * Longer chunks are split into parts of this size. Escaping at most doubles a value, and a value is limited to 1 MiB.
+ */
 const PART_BYTES = 500_000;
 
-/** The timestamp of an event that is only being tried out (src/store/draft.ts). */
+/** The timestamp of a tentative event in a draft (src/store/draft.ts). */
 const DRAFT_TIME = Number.MAX_SAFE_INTEGER;
 
-/** What a log keeps of one event: a chunk, or a part of one. */
+/** Identifies one event in the log, which holds a chunk or a part of one. */
 interface Part {
   readonly path: Path;
-  /** Of its dot. */
+  /** The name of the event's dot. */
   readonly name: string;
 }
 
-/** A change, or several in one. */
+/** One change, or several combined. */
 export interface Chunk {
-  /** The same for the same chunk at all replicas, and for no other of this document. */
+  /** Identifies the chunk within its document. It is the same on all replicas. */
   readonly id: string;
   readonly bytes: Uint8Array;
-  /** Wall time at which it was written, by the clock of who did. */
+  /** When the chunk was written, by the writer's wall clock. */
   readonly timeMs: number;
-  /** The store has not accepted it yet and may refuse it: it is in an open batch, or on its way to the leader tab. Its names will change. */
+  /**
+   * True if the store has not accepted the chunk yet and may reject it: it is in an open batch, or on its way to the
+   * leader tab. Its id and part names will change.
+   */
   readonly isDraft: boolean;
-  /** Where it is kept; for `replace`. */
+  /** Where the chunk is stored. `replace` needs this. */
   readonly parts: readonly Part[];
 }
 
 export interface ChunksOptions {
-  /** Told of each chunk that is not whole, or not as it was written. */
+  /** Called for each chunk that is incomplete or corrupt. */
   readonly damaged?: (() => void) | undefined;
-  /** Names of parts that need not be read again. */
+  /** Names of parts to skip because the caller has already read them. */
   readonly known?: { has(part: string): boolean } | undefined;
-  /** Reads these fields of the map under the key alone. */
+  /** Read only these fields of the map that holds the document. */
   readonly fields?: Iterable<string> | undefined;
 }
 
@@ -65,32 +71,32 @@ export class DocumentLog<W> {
   readonly #host: Host<W>;
   readonly #map: Path;
   readonly #start: Path;
-  /** What the names of this log's own slots begin with: no two write to one. */
+  /** Prefix of this log's slot names. No two logs write to the same slot. */
   #writer = '';
-  /** Those before it were taken when they were last looked at. */
+  /** The slots before this one were occupied when last checked. */
   #slot = 0;
-  /** Where the change lies that was written last. */
+  /** The paths of the most recently written change. */
   written: readonly Path[] = [];
 
   /**
-   * Of the document at `place`, a key or a field of a map. `kind`: which library understands the chunks: 1–32 small letters, digits and hyphens.
-   * Throws `InvalidOption`.
+   * Opens the log of the document at `place`, which is a key or a map field. `kind` names the library that interprets
+   * the chunks. Throws `InvalidOption` unless it consists of 1–32 lowercase letters, digits and hyphens.
    */
   constructor(place: Place<W>, kind: string) {
     if (!/^[a-z0-9-]{1,32}$/.test(kind)) {
-      const text = `a kind of document is 1–32 small letters, digits and hyphens, not ${kind}`;
+      const text = `Invalid document kind ${kind}. Use 1–32 of a–z, 0–9 and "-".`;
       throw new HearsayError('InvalidOption', text, { kind });
     }
     this.kind = kind;
-    // Handles keep these to themselves; this is one.
+    // These members are protected, but the log is effectively a handle too.
     this.#host = place['host'];
     this.#map = typed(place['prefix'], 'map');
     this.#start = chunksPrefix(this.#map, kind);
   }
 
   /**
-   * All chunks, in no order that means anything. What is damaged is left out, and `damaged` is told of it: it is sent again by a peer, as every
-   * damaged record is.
+   * Yields all chunks in no particular order. Skips corrupt chunks and calls `damaged` for each. A peer resends them,
+   * as it does any corrupt record.
    */
   *chunks({ damaged, known, fields }: ChunksOptions = {}): Generator<Chunk> {
     const long = new Map<string, Piece[]>();
@@ -116,7 +122,7 @@ export class DocumentLog<W> {
     return true;
   }
 
-  /** The names of the parts that lie in these fields of the map under the key, by their path. */
+  /** Yields the path of each of these map fields that is a slot of this log, with the names of the parts in it. */
   *partsIn(fields: Iterable<string>): Generator<readonly [Path, readonly string[]]> {
     for (const [path, entries] of this.#records(fields))
       yield [path, liveEntries(entries, 0).map(({ actor, n }) => actor + n)];
@@ -131,7 +137,10 @@ export class DocumentLog<W> {
     }
   }
 
-  /** The names of the events that have set a marker; null for a draft. Empty if the marker is not set. */
+  /**
+   * Returns the names of the events that set a marker, with null for a draft. The array is empty if the marker is not
+   * set.
+   */
   marks(marker: Marker): (string | null)[] {
     const entries = liveEntries(this.#host.entries(markerPath(this.#start, marker)), 0);
     return entries.map(({ actor, n, time }) => (time === DRAFT_TIME ? null : actor + n));
@@ -149,12 +158,12 @@ export class DocumentLog<W> {
     return addChunk(markerPath(this.#start, marker), NO_BYTES);
   }
 
-  /** Adds a change. `markers` are set in the same write, as its first events. */
+  /** Appends a change. `markers` are set in the same write, as its first events. */
   append(bytes: Uint8Array, markers: readonly Marker[] = []): W {
     return this.#host.write(this.#additions(bytes, markers));
   }
 
-  /** Puts `bytes` in the place of chunks that were read, and whose changes it has. `markers`: as for `append`. */
+  /** Replaces the chunks in `read` with `bytes`, which must contain all their changes. `markers` is as for `append`. */
   replace(read: Iterable<Pick<Chunk, 'parts'>>, bytes: Uint8Array, markers: readonly Marker[] = []): W {
     const names = new Map<Path, Set<string>>();
     for (const { parts } of read) {
@@ -166,7 +175,7 @@ export class DocumentLog<W> {
     }
     const edits = this.#additions(bytes, markers);
     for (const [path, replaced] of names) edits.push(replaceChunks(path, replaced));
-    // These are free now.
+    // The replaced slots can be reused.
     this.#slot = 0;
     return this.#host.write(edits);
   }
@@ -185,10 +194,10 @@ export class DocumentLog<W> {
     return [...markers.map((marker) => this.#marking(marker)), ...edits];
   }
 
-  /** Of its own slots the next one that has nothing in it. */
+  /** Returns this log's next empty slot. */
   #freeSlot(): Path {
     const { positions } = this.#host;
-    if (positions === undefined) throw new HearsayError('StorageReadOnly', 'this document can only be read', {});
+    if (positions === undefined) throw new HearsayError('StorageReadOnly', 'This document is read-only.', {});
     this.#writer ||= positions.between(null, null);
     for (;;) {
       const path = slotPath(this.#map, this.kind, this.#writer, this.#slot++);
@@ -197,7 +206,7 @@ export class DocumentLog<W> {
   }
 }
 
-/** Of which kinds there are documents at a place. */
+/** Returns the kinds of the documents stored at a place. */
 export const documentKinds = (place: Place<unknown>): Set<string> =>
   new Set([...place.map().keys()].map(kindOfField).filter((kind) => kind !== null));
 
@@ -206,14 +215,14 @@ interface Piece {
   readonly part: Part;
   readonly bytes: Uint8Array;
   readonly time: number;
-  /** Of the whole chunk: the same for all its parts. */
+  /** These three describe the whole chunk, and are the same in all its parts. */
   readonly crc: number;
   readonly length: number;
   readonly whole: string;
   readonly index: number;
 }
 
-/** null: what is there is none. */
+/** Returns null if the payload cannot be decoded. */
 function pieceOf(path: Path, { actor, n, time, body }: Entry): Piece | null {
   try {
     const reader = new Reader(decodeValue(body) as Uint8Array);
@@ -235,10 +244,10 @@ function pieceOf(path: Path, { actor, n, time, body }: Entry): Piece | null {
   }
 }
 
-/** All of a long chunk, as far as it is there. It may be there twice, when two have made the same one. */
+/** Assembles a long chunk from the parts present. Parts may occur twice if two writers produced the same chunk. */
 function joined(pieces: readonly Piece[]): Uint8Array {
   const { length } = pieces[0] as Piece;
-  // Whoever wrote that may have lied: no more is taken than there can be.
+  // The length is untrusted, so never allocate more than the parts can fill.
   if (length > pieces.length * PART_BYTES) return NO_BYTES;
   const bytes = new Uint8Array(length);
   for (const piece of pieces) {
@@ -248,7 +257,7 @@ function joined(pieces: readonly Piece[]): Uint8Array {
   return bytes;
 }
 
-/** null: it is not as it was written. */
+/** Returns null if the length or the checksum does not match. */
 function chunkOf(pieces: readonly Piece[], bytes: Uint8Array): Chunk | null {
   const [{ part, crc, length, whole, time }] = pieces as [Piece];
   if (bytes.length !== length || crc32(bytes) !== crc) return null;

@@ -1,13 +1,13 @@
 /**
- * The dot index as a durable node keeps it: dot → path, sixteen dots an entry. What is written together is numbered in a row, so that most of
- * the index costs a write next to nothing.
+ * The durable dot index: dot → path, with sixteen dots per entry. Dots that are written together have consecutive
+ * numbers, so the index adds very little to the cost of a write.
  *
- *     i dots 16 … 31 → for each that is held its place, the length of its path, and the path      a group
- *     d dot → path                     one by itself: a long path; and all of them in stores of format 2 and before
+ *     i dots 16 … 31 → slot, path length and path of each dot held      a group
+ *     d dot → path      a single entry: for long paths, and for all paths in stores of format 2 and earlier
  *
- * A group that changes is kept in memory until `save`, which writes it once.
+ * A changed group stays in memory until `save` writes it once.
  *
- * Always true: an entry `d` is of a dot that is not in its group.
+ * Invariant: a dot with a `d` entry is not in its group.
  */
 import { byteStringAt, copyOf, fromByteString, toByteString, Writer } from './bytes.ts';
 import type { Path } from './path.ts';
@@ -15,33 +15,39 @@ import type { DotPaths } from './records.ts';
 import type { Key, OrderedStore } from './store.ts';
 import { StoredMap, type ValueCodec } from './stored-map.ts';
 
-/** A group: the dots whose keys differ in the last four bits (`keyOfDot`). With more of them, to replace one dot would write much. */
+/**
+ * A group holds the dots whose keys (`keyOfDot`) differ only in the last four bits. Larger groups would make replacing
+ * one dot expensive.
+ */
 const GROUP_DOTS = 16;
 
-/** Longer ones are by themselves, for the same reason. The length of a shorter one is a byte. */
+/** Longer paths get single entries, for the same reason. The length of a grouped path fits in one byte. */
 const GROUPED_PATH_MAX = 100;
 
-/** Groups that are kept in memory: some 10 MB. Only who puts a whole store together changes as many at once. */
+/** Maximum number of changed groups in memory, about 10 MB. Only rebuilding a whole store changes this many at once. */
 const CHANGED_MAX = 2 ** 15;
 
 const PATH: ValueCodec<Path> = { encode: fromByteString, decode: toByteString };
 const NO_DOTS = new Uint8Array(0);
-/** In memory, in the place of a dot that was deleted. */
+/** In memory, overwrites the slot number of a deleted dot. */
 const GONE = 0xff;
 
 const placeOf = (key: Key): number => key.charCodeAt(key.length - 1) & (GROUP_DOTS - 1);
-/** Of the same group, the dot at this place; of '', what comes before all keys. */
+/** Returns the key of the dot at slot `place` in the same group. For '', returns a key below all others. */
 const keyAt = (key: Key, place: number): Key =>
   key.slice(0, -1) + String.fromCharCode((key.charCodeAt(key.length - 1) & -GROUP_DOTS) + place);
 
-/** Where in a group the dot at this place begins, its path two bytes behind; where the group ends when it is not held. */
+/**
+ * Returns the offset in `group` of the dot at slot `place`, or the group's end if it is absent. The path starts two
+ * bytes later.
+ */
 function find(group: Uint8Array, place: number): number {
   let at = 0;
   while (at < group.length && group[at] !== place) at = endOf(group, at);
   return at;
 }
 
-/** What is left of a group without those that are gone. It is used up. */
+/** Compacts `group` in place, dropping deleted dots, and returns the remainder. */
 function rest(group: Uint8Array): Uint8Array {
   let length = 0;
   for (let at = 0, end = 0; at < group.length; at = end) {
@@ -60,18 +66,18 @@ const pathAt = (group: Uint8Array, at: number): Path =>
 export class DotIndex implements DotPaths {
   readonly #groups: StoredMap<Uint8Array>;
   readonly #alone: StoredMap<Path>;
-  /** undefined: nobody has looked yet. */
+  /** Whether any single entry exists. Undefined until first checked. */
   #isAnyAlone: boolean | undefined;
-  /** By the key of their first dot, those that the store has otherwise, or not at all. */
+  /** Groups that differ from the store, by the key of their first dot. */
   #changed = new Map<Key, Uint8Array>();
-  /** The group that was put into last, and what it is by now: dots come one after the other. */
+  /** The group most recently appended to, and its contents. Dots usually arrive consecutively. */
   #last: Key = '';
   readonly #growing = new Writer();
 
-  /** `space`: what the keys begin with, by their letter. */
+  /** `space` returns the key prefix for a letter. */
   constructor(store: OrderedStore, space: (letter: string) => string) {
     this.#groups = new StoredMap(store, space('i'), {
-      // A store in memory would keep the slab that it lies in, with all that the group was before.
+      // Copy, or an in-memory store would retain the whole slab, including older versions of the group.
       encode: (bytes) => (store.isCopying === true ? bytes : bytes.slice()),
       decode: (bytes) => bytes,
     });
@@ -129,13 +135,13 @@ export class DotIndex implements DotPaths {
       if (this.#hasAlone) this.#alone.delete(key);
       return;
     }
-    // What the store has is not to be changed.
+    // The store's bytes must not be modified.
     const own = this.#changed.get(first) ?? copyOf(group);
     own[at] = GONE;
     if (own !== group) this.#change(first, own);
   }
 
-  /** Writes what has changed. */
+  /** Writes the changed groups. */
   save(): void {
     this.#join();
     for (const [first, changed] of this.#changed) {
@@ -143,12 +149,13 @@ export class DotIndex implements DotPaths {
       if (group.length > 0) this.#groups.put(first, group);
       else this.#groups.delete(first);
     }
-    // Not `clear`: an emptied Map leads to its next contents, and keeps all that it ever had until the next full collection.
+    // Avoid `clear`: a cleared Map links to its next contents, and retains everything it ever held until the next full
+    // collection.
     if (this.#changed.size > 0) this.#changed = new Map();
   }
 
   range(start: Key, end: Key): Iterable<readonly [Key, Path]> {
-    // Within a group nothing has to be looked for.
+    // A range within one group needs no range scan of the store.
     const isOfOne = start !== '' && end <= keyAt(start, GROUP_DOTS - 1);
     if (!isOfOne) this.save();
     const first = keyAt(start, 0);
@@ -172,7 +179,7 @@ function* dotsOf(
     }
 }
 
-/** Both in one order. */
+/** Merges two sorted sequences. */
 function* merged<Value>(
   some: Iterable<readonly [Key, Value]>,
   others: Generator<readonly [Key, Value], void>,

@@ -1,16 +1,16 @@
 /**
- * What a replica of some paths had seen when it came to hold others as well.
+ * Earlier clocks record what a partial replica had seen before it started to hold more paths.
  *
- * A clock has to be true for all that its replica holds, and of what is new to it the replica has seen nothing. So its clock falls
- * back to what it certainly has (`Engine.widen`), and what it had seen of the paths it held before stays here, until the clock
- * contains it again.
+ * A clock must be true for everything that its replica holds, and the replica has seen nothing of the new paths. So
+ * `Engine.widen` rolls the clock back to what the replica certainly has. The old clock stays here, for the old paths,
+ * until the current clock contains it again.
  *
- * ⚑ earlier-clock: until then a record at such a path is covered by both. Else what was removed there would come back.
+ * ⚑ earlier-clock: until then, both clocks cover a record at such a path. Otherwise removed data would reappear.
  *
- * There are several where it came to hold more, again and again, without meeting anybody.
+ * There are several earlier clocks if the replica was widened repeatedly without syncing.
  *
- * What it came to hold may be older than what somebody who follows its changes has read up to. So the event by which it came to hold it is
- * noted, too: whoever has not read that far is told of everything (src/replica/feed.ts).
+ * Data on the new paths may be older than the position of a change feed reader. So the widening event is recorded too,
+ * and a reader that has not reached it receives a full listing (src/replica/feed.ts).
  */
 import { Reader, type Writer } from './bytes.ts';
 import { Clock } from './clock.ts';
@@ -19,7 +19,7 @@ import type { Path } from './path.ts';
 import type { Key, OrderedStore } from './store.ts';
 
 interface Earlier {
-  /** It is true for the paths that begin so, and for no others. */
+  /** The clock is valid only for paths with these prefixes. */
   readonly prefixes: readonly Path[];
   readonly clock: Clock;
 }
@@ -28,7 +28,7 @@ export class EarlierClocks {
   readonly #store: OrderedStore;
   readonly #key: Key;
   #all: readonly Earlier[] = [];
-  /** Up to the last event, of each actor, by which more came to be held. */
+  /** For each actor, all dots up to its last widening event. */
   readonly widenings: Clock;
   #isChanged = false;
 
@@ -45,7 +45,7 @@ export class EarlierClocks {
     return this.#all.length === 0;
   }
 
-  /** What was seen of `path`, beside what the clock says; null: nothing. Not to be changed. */
+  /** Returns the dots seen for `path` in addition to the clock, or null if there are none. Do not modify the result. */
   at(path: Path): Clock | null {
     let seen: Clock | null = null;
     for (const { prefixes, clock } of this.#all) {
@@ -59,7 +59,7 @@ export class EarlierClocks {
     return seen;
   }
 
-  /** All that was seen of any path. */
+  /** Returns the union of all earlier clocks. */
   union(): Clock {
     const union = new Clock();
     for (const { clock } of this.#all) union.addAll(clock);
@@ -70,20 +70,20 @@ export class EarlierClocks {
     this.#become([...this.#all, { prefixes, clock }]);
   }
 
-  /** More is held since this event. */
+  /** Records a widening event. */
   widened({ actor, n }: Dot): void {
     this.widenings.add(actor, 1, n);
     this.#isChanged = true;
   }
 
-  /** From now on they speak of paths alone for which `narrow` leaves a prefix. */
+  /** Restricts each clock to the prefixes that `narrow` returns, and drops those left with none. */
   narrow(narrow: (prefixes: readonly Path[]) => readonly Path[]): void {
     if (this.isEmpty) return;
     const narrowed = this.#all.map(({ prefixes, clock }) => ({ prefixes: narrow(prefixes), clock }));
     this.#become(narrowed.filter(({ prefixes }) => prefixes.length > 0));
   }
 
-  /** Forgets what `clock` contains. */
+  /** Drops the earlier clocks that `clock` contains. */
   prune(clock: Clock): void {
     if (this.#all.some((earlier) => clock.contains(earlier.clock)))
       this.#become(this.#all.filter((earlier) => !clock.contains(earlier.clock)));
@@ -94,7 +94,7 @@ export class EarlierClocks {
     this.#isChanged = true;
   }
 
-  /** Writes them where they changed. */
+  /** Writes the state if it has changed. */
   save(writer: Writer): void {
     if (!this.#isChanged) return;
     this.#isChanged = false;

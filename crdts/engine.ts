@@ -1,23 +1,26 @@
 /**
- * The engine: records (records.ts) as a durable node keeps them. It adds what a replica in memory does without:
+ * The engine stores records (records.ts) for a durable node. It adds three things that an in-memory replica does not
+ * need:
  *
- * Knowledge in pieces. A push brings some records of a peer, not all that its clock covers; what is covered for those
- * records alone stays with them as *residue*, until a round completes and the clock itself contains it.
- * Restarts: what changed of the clocks and of the residue is written by `seal`, before every commit.
- * An index of what expires, and the means to heal a replica that lost events. src/replica puts streams, fingerprints and
- * a durable disk around this very class. There is no second join and no second index.
+ * - Partial knowledge. A push carries some of a peer's records, not everything that its clock covers. The dots that are
+ *   covered only for those records are kept with them as a *per-record causal context*. It is pruned when an
+ *   anti-entropy round completes and the clock contains those dots.
+ * - Restarts. `closeBatch` writes the changes to the clocks and causal contexts before every commit.
+ * - An expiry index, and the operations that repair a replica that has lost events.
  *
- * What is stored, per shard (the key begins with a letter and the shard's two bytes):
+ * src/replica adds streams, fingerprints and durability around this class. It has no join or index of its own.
+ *
+ * Storage layout per shard. Each key starts with a letter and the two bytes of the shard number:
  *
  *     r path → row            records
  *     i, d                    the dot index (dot-index.ts)
- *     g dot → ""              ghosts
+ *     g dot → ""              tombstones
  *     x expiry path → ""      records with a time to live
- *     e path → ""             rows without dots, kept for their residue alone
- *     s number → clock        residue shared by the records of one frame
- *     c…, f…                  the clock, the floors
- *     u                       the next number of shared residue, and the union of all residue
- *     w                       what was seen of some paths before the clock fell back (earlier-clocks.ts)
+ *     e path → ""             rows without dots, kept only for their causal context
+ *     s number → clock        a causal context shared by the records of one frame
+ *     c…, f…                  the clock, the GC watermarks
+ *     u                       the next shared context number, and the union of all causal contexts
+ *     w                       what was seen of some paths before the clock was rolled back (earlier-clocks.ts)
  */
 import { Reader, Writer } from './bytes.ts';
 import { Clock, type DotSet, gapsIn, roughlyMinus } from './clock.ts';
@@ -48,29 +51,29 @@ import { counterValue } from './types/counter.ts';
 
 export { type Decision, type Edit, type HeldDot, keyOfNumber, numberOfKey } from './records.ts';
 
-/** Told of every change, in order, inside the operation that makes it; must not write to the engine. */
+/** Is notified of every change, in order, during the operation that makes it. It must not write to the engine. */
 export interface EngineObserver {
-  /** The record at `path` is now `after`. */
+  /** The record at `path` changed from `before` to `after`. */
   changed?(path: Path, before: Row, after: Row): void;
-  /** The clock now contains `from`–`to` of `actor`, and contained nothing of it before. */
+  /** The clock gained the dots `from`–`to` of `actor`. It contained none of them before. */
   learned?(actor: Actor, from: number, to: number): void;
-  /** In the place of `learned`, of all that a round has brought at its end: it may be a million intervals. */
+  /** Called instead of `learned` with all dots gained when a round completes, which may be a million intervals. */
   completed?(news: Clock): void;
-  /** Ghosts of `actor` up to `n` may have been dropped, here or where it was told. */
+  /** Tombstones of `actor` up to `n` may have been dropped, here or on the peer that advertised the watermark. */
   watermarkRaised?(actor: Actor, n: number): void;
-  /** The disk has damaged the record at `path`: nobody may take what is left of it for the record. */
+  /** The record at `path` is corrupt on disk. Its remains must not be used. */
   corrupt?(path: Path): void;
 }
 
-/** After every path: they begin with `SYSTEM` or text. */
+/** Sorts after every path, since paths start with `SYSTEM` or a text tag. */
 export const PATHS_END: Path = '\xff';
 
-/** Rows that share a residue: fewer carry it themselves, which costs no key of its own. */
+/** Minimum number of rows that share a causal context. Fewer rows store it inline, which saves a key. */
 const SHARED_CAUSAL_CONTEXT_RECORDS_MIN = 4;
 
 const writer = new Writer();
 
-/** null: what is there is no row. */
+/** Returns null if the bytes are not a valid row. */
 export function decodeRow(bytes: Uint8Array): Row | null {
   try {
     return readRow(new Reader(bytes));
@@ -79,17 +82,20 @@ export function decodeRow(bytes: Uint8Array): Row | null {
   }
 }
 
-/** `RecordDamaged`: a record is not on the disk as it was written. */
+/** True for `RecordDamaged`: a record on disk differs from what was written. */
 export const isCorruptionError = (error: unknown): boolean =>
   error instanceof HearsayError && error.code === 'RecordDamaged';
 
-/** Tells the observer, and throws. */
+/** Notifies the observer and throws `RecordDamaged`. */
 function refuseDamaged(path: Path, observer: EngineObserver): never {
   observer.corrupt?.(path);
   throw corruptRecordError(path);
 }
 
-/** Who writes to a counter has to read what it was; other types are written over, whatever they were. Throws `RecordDamaged`. */
+/**
+ * Throws `RecordDamaged` if a counter's row is corrupt. A counter write must read the old value. Other types simply
+ * overwrite it.
+ */
 function checkCounter(path: Path, { entries }: Row): void {
   if (path.endsWith('\0c') && !path.startsWith(SYSTEM))
     readStored(path, () => typeOf(path) === 'counter' && counterValue(entries));
@@ -104,10 +110,13 @@ const CLOCK: ValueCodec<Clock> = {
 };
 const NOTHING: ValueCodec<null> = { encode: () => NO_BYTES, decode: () => null };
 
-/** Rows kept for their residue that `melt` looks at in one go: half a millisecond. It may have to go on doing so for ever. */
+/**
+ * Number of context-only rows that one call of `prune` examines, in about half a millisecond. Some rows may never be
+ * prunable.
+ */
 const EMPTY_ROWS_AT_ONCE = 128;
 
-/** After every key. */
+/** Sorts after every key. */
 const KEYS_END = '\u0100';
 
 export class Engine extends Records {
@@ -116,17 +125,22 @@ export class Engine extends Records {
   readonly #observer: EngineObserver;
   readonly #storedClock: StoredClock;
   readonly #storedWatermarks: StoredClock;
-  /** Shared residue by its number, as in the store. */
+  /** Shared causal contexts by number, mirroring the store. */
   readonly #shared = new Map<number, Clock>();
-  /** Never used again, not even after a restart: rows keep the number of residue that has long melted. */
+  /**
+   * Numbers are never reused, even after a restart, because rows keep the numbers of contexts that were pruned long
+   * ago.
+   */
   #sharedNext = 1;
-  /** Every dot that some row's residue covers and the clock lacks; and maybe some that it has. */
+  /**
+   * Every dot that is in some row's causal context and not in the clock. May also contain dots that are in the clock.
+   */
   #uncovered = new Clock();
   #isUncoveredChanged = false;
   readonly #expiries: StoredMap<null>;
   readonly #empty: StoredMap<null>;
   #mayHaveEmpty = true;
-  /** Where `melt` goes on looking at them. */
+  /** The path at which `prune` resumes its scan of context-only rows. */
   #emptyFrom = '';
   readonly #dotIndex: DotIndex;
   readonly #readRows: StoredMap<Row>;
@@ -170,7 +184,10 @@ export class Engine extends Records {
       this.#shared.set(numberOfKey(key), causalContext);
   }
 
-  /** Takes an actor that has written before, here or elsewhere: nobody else has it any more, and all that it wrote is in the clock. */
+  /**
+   * Resumes writing as an actor that has written before, here or elsewhere. No other replica may be using it, and the
+   * clock must contain all its events.
+   */
   goOn(actor: Actor): void {
     this.actor = actor;
   }
@@ -180,14 +197,14 @@ export class Engine extends Records {
     this.actor = null;
   }
 
-  /** Dots that cover some record and that the clock lacks. */
+  /** The dots that cover some record and are not in the clock. */
   get causalContext(): Clock {
     const causalContext = this.#uncovered.minus(this.clock);
     if (!this.#earlier.isEmpty) causalContext.addAll(this.#earlier.union().minus(this.clock));
     return causalContext;
   }
 
-  /** What covers the row at `path` here: the clock, and whatever else was seen of it. */
+  /** Returns the coverage of the row at `path`: the clock plus any other dots seen for that path. */
   coverage(row: Row, path: Path): DotSet {
     const causalContext = this.#resolve(row.causalContext);
     const earlier = this.#earlier.at(path);
@@ -195,56 +212,69 @@ export class Engine extends Records {
     return causalContext === null ? clock : union(clock, causalContext);
   }
 
-  /** Of what covers the row at `path`, what the clock has not come to contain (and, where it has many gaps, what lies between these); null when that is nothing. */
+  /**
+   * Returns the part of the row's coverage that is not in the clock, or null if there is none. If the clock has many
+   * gaps, the result may also include the dots between them.
+   */
   causalContextOf(row: Row, path: Path): Clock | null {
     const own = this.ownCausalContextOf(row);
     const earlier = this.#earlier.at(path);
     return earlier === null ? own : this.#sum(own, this.#lackingBeside(row, earlier));
   }
 
-  /** As `residueOf`, of what is kept with the row itself. */
+  /** Like `causalContextOf`, but considers only the context stored with the row. */
   ownCausalContextOf(row: Row): Clock | null {
     const causalContext = this.#unpruned(row.causalContext);
     return causalContext && this.#lackingBeside(row, causalContext);
   }
 
-  /** ⚑ omitted: none of the row's own dots. Who is sent one without its payload would count it as replaced. */
+  /**
+   * ⚑ omitted: the result excludes the row's own dots. A peer that receives such a dot without its payload would
+   * otherwise treat it as replaced.
+   */
   #lackingBeside({ entries }: Row, causalContext: Clock): Clock {
     const lacking = this.#lacking(causalContext);
     for (const { actor, n } of entries) lacking.remove(actor, n);
     return lacking;
   }
 
-  /** During a first fetch the clock has a gap for each event that was replaced: no residue may get a piece for each of them. */
+  /**
+   * Subtracts the clock approximately. During an initial sync the clock has a gap for each replaced event, and a causal
+   * context must not get an interval for each gap.
+   */
   #lacking(causalContext: Clock): Clock {
     return roughlyMinus(causalContext, this.clock);
   }
 
-  /** null: the clock has come to contain all of it. */
+  /** Returns null if the clock contains the whole causal context. */
   #unpruned(causalContext: CausalContext): Clock | null {
     const clock = this.#resolve(causalContext);
     return clock === null || this.clock.contains(clock) ? null : clock;
   }
 
-  /** True while some row may be covered by more than the clock: then equal clocks do not mean equal contents. */
+  /**
+   * True while some row may be covered by more than the clock. Until then, equal clocks do not imply equal contents.
+   */
   get hasCausalContext(): boolean {
     if (!this.#uncovered.isEmpty) this.#uncovered = this.#lacking(this.#uncovered);
     return !this.#uncovered.isEmpty || !this.#earlier.isEmpty;
   }
 
   #resolve(causalContext: CausalContext): Clock | null {
-    // A number that is not there any more was melted: the clock has come to contain it.
+    // An unknown number belongs to a context that was pruned because the clock contains it.
     return typeof causalContext === 'number' ? (this.#shared.get(causalContext) ?? null) : causalContext;
   }
 
-  // ---------------------------------------------------------------- looking for damage
+  // ---------------------------------------------------------------- detecting corruption
 
-  /** The rows with `start` <= path < `end` as they are on the disk; null where it has damaged one. Nothing may be written meanwhile. */
+  /**
+   * Yields the rows with `start` <= path < `end` as stored, with null for a corrupt row. Do not write while iterating.
+   */
   storedRows(start: Path, end: Path): Iterable<readonly [Path, Row | null]> {
     return this.#storedRows.range(start, end);
   }
 
-  /** The dots that the index names, in its order, after the dot `after`; at most `limit`. */
+  /** Returns up to `limit` dots from the dot index, in index order, starting after `after`. */
   indexed(limit: number, after?: Dot): HeldDot[] {
     const start = after === undefined ? '' : keyOfDot(after.actor, after.n + 1);
     const found: HeldDot[] = [];
@@ -254,19 +284,19 @@ export class Engine extends Records {
     return found;
   }
 
-  /** The row at `path` as it is on the disk; null where it has damaged it, undefined where there is none. */
+  /** Returns the row at `path` as stored: null if it is corrupt, undefined if it does not exist. */
   storedRow(path: Path): Row | null | undefined {
     return this.#storedRows.get(path);
   }
 
-  /** Whether the index and the clock know of this entry of the row at `path`. */
+  /** Returns true if both the dot index and the clock contain this entry of the row at `path`. */
   isIndexed(path: Path, { actor, n }: Entry): boolean {
     return this.pathOf(actor, n) === path && this.clock.has(actor, n);
   }
 
   /**
-   * The row at which the index says that a dot is held. Throws `RecordDamaged` where it is not: whoever was told of that row
-   * would take the dot for one that was replaced.
+   * Returns the row that holds a dot according to the index. Throws `RecordDamaged` if the row lacks the dot, because a
+   * peer that received the row would treat the dot as replaced.
    */
   rowOf({ actor, n, path }: HeldDot): Row {
     const row = this.read(path);
@@ -274,12 +304,15 @@ export class Engine extends Records {
     return refuseDamaged(path, this.#observer);
   }
 
-  /** Paths of records that expired at or before `nowMs` and after `afterMs`, the longest expired first; at most `limit`. */
+  /** Returns up to `limit` paths of records that expired after `afterMs` and no later than `nowMs`, earliest first. */
   expired(nowMs: number, limit: number, afterMs = 0): Path[] {
     return this.expiring(afterMs, nowMs, limit).map(({ path }) => path);
   }
 
-  /** Records that expire after `afterMs`, or at it behind `afterPath`, and not after `untilMs`; the soonest first, at most `limit`. */
+  /**
+   * Returns up to `limit` records that expire after `afterMs` and no later than `untilMs`, earliest first. With
+   * `afterPath`, also includes those that expire at `afterMs` and sort after that path.
+   */
   expiring(afterMs: number, untilMs: number, limit: number, afterPath?: Path): { expires: number; path: Path }[] {
     const start = afterPath === undefined ? keyOfNumber(afterMs + 1) : `${keyOfNumber(afterMs)}${afterPath}\0`;
     const range = this.#expiries.range(start, keyOfNumber(untilMs + 1), { limit });
@@ -289,8 +322,8 @@ export class Engine extends Records {
   // ---------------------------------------------------------------- writing
 
   /**
-   * Runs `write`, which applies these edits. ⚑ whole-batch: half of it could not be taken back. So where the disk has damaged
-   * one of these records, this throws `RecordDamaged` before anything is written.
+   * Runs `write`, which applies `edits`. ⚑ whole-batch: a partly applied batch cannot be rolled back. So if one of the
+   * records is corrupt, this throws `RecordDamaged` before anything is written.
    */
   whole<Result>(edits: readonly Edit[], write: () => Result): Result {
     try {
@@ -305,18 +338,21 @@ export class Engine extends Records {
   }
 
   /**
-   * Joins records of one instant of a peer: `told` is its clock at that instant, `ahead` a part of it with all that my clock
-   * lacks. ⚑ exact-push, residue: my clock gains just the dots received; what else I now cover stays on those records.
+   * Joins records that a peer read at one instant. `advertised` is the peer's clock at that instant. `ahead` is a
+   * subset of it that includes every dot the local clock lacks. ⚑ exact-push, residue: the local clock gains only the
+   * dots received. All other newly covered dots go into the causal context of these records.
    */
   receive(records: readonly SentRecord[], advertised: DotSet, ahead: Clock): void {
     const unsent = ahead.clone();
-    // Nor what was omitted: where it is not in my clock, as its sender believes, I must not claim to have seen it.
+    // Exclude omitted dots too. If the sender is wrong to assume that the clock has one, this replica must not claim to
+    // have seen it.
     for (const { entries } of records) for (const { actor, n } of entries) unsent.remove(actor, n);
     const beyond = this.#lacking(unsent);
     const isMany = records.length >= SHARED_CAUSAL_CONTEXT_RECORDS_MIN;
-    // What records come to share that have shared this before. Several members may send the same at once.
+    // Maps an old shared context to its extension, so records keep sharing. Several members may send the same records
+    // at once.
     const shared = new Map<CausalContext, CausalContext>();
-    // A peer that is fetching itself sends hundreds in a row with the same residue.
+    // A peer that is itself catching up sends hundreds of consecutive records with the same causal context.
     let last: { readonly causalContext: Clock; readonly more: Clock | null } | undefined;
     const beyondWith = (causalContext: Clock | null): Clock | null => {
       if (causalContext === null) return beyond;
@@ -349,8 +385,9 @@ export class Engine extends Records {
   }
 
   /**
-   * Adds to the records what of `records` is not held here, whatever the clocks say. Only for healing: two replicas with
-   * equal clocks and unequal contents, where what one side lacks is copied and nothing is ever removed.
+   * Adds the live dots of `records` that are not held here, regardless of the clocks, and returns their number. Only
+   * for repairing two replicas with equal clocks and different contents. That repair copies what one side lacks and
+   * never removes anything.
    */
   copy(records: readonly SentRecord[]): number {
     let copied = 0;
@@ -366,8 +403,9 @@ export class Engine extends Records {
   }
 
   /**
-   * Of the paths with `start` <= path < `end`, a peer that has seen `told` holds none of `dead` any more. Removes them; what
-   * replaced them may lie in `told` and not in my clock. ⚑ dead-covered: so these records cover it as residue.
+   * Removes the dots in `dead` from the paths with `start` <= path < `end`, because a peer with the clock `advertised`
+   * no longer holds them. The events that replaced them may be in `advertised` but not in the local clock.
+   * ⚑ dead-covered: so the changed records get those events as their causal context.
    */
   removeDeadBetween(start: Path, end: Path, dead: Clock, advertised: Clock): void {
     const beyond = advertised.minus(this.clock);
@@ -379,14 +417,17 @@ export class Engine extends Records {
   }
 
   /**
-   * Makes the record at `path` this one, and no event says so: of a store that is put together anew from a copy of it, where the clock comes last; of a
-   * record that is mended; `EMPTY_ROW` of one that is not to be held here any more.
+   * Overwrites the record at `path` without creating an event. Used to rebuild a store from a copy (the clock is
+   * restored last), to repair a record, and, with `EMPTY_ROW`, to drop a record that this replica should stop holding.
    */
   restore(path: Path, row: Row): void {
     this.write(path, this.read(path), row);
   }
 
-  /** A round is complete: the clock now contains all of `target`, and residue that it covers is no longer needed. */
+  /**
+   * Completes an anti-entropy round: adds `target` to the clock and prunes the causal contexts that the clock then
+   * contains.
+   */
   complete(target: Clock): void {
     const news = target.minus(this.clock);
     this.#storedClock.addAll(news);
@@ -394,7 +435,7 @@ export class Engine extends Records {
     this.prune();
   }
 
-  /** Forgets residue that the clock has come to contain, and rows that were kept for it alone. */
+  /** Drops the causal contexts that the clock contains, and the rows that were kept only for them. */
   prune(): void {
     this.#earlier.prune(this.clock);
     for (const [number, causalContext] of this.#shared) {
@@ -405,7 +446,10 @@ export class Engine extends Records {
     if (this.#mayHaveEmpty) this.#dropEmpty();
   }
 
-  /** One by one: some event may never come, when whoever had it is gone for good, and must not keep all the others' rows. */
+  /**
+   * Checks each row separately. An event may never arrive if its only holder is gone, and that must not keep the other
+   * rows.
+   */
   #dropEmpty(): void {
     const isFromStart = this.#emptyFrom === '';
     const page = Array.from(this.#empty.range(this.#emptyFrom, KEYS_END, { limit: EMPTY_ROWS_AT_ONCE }));
@@ -425,9 +469,10 @@ export class Engine extends Records {
   }
 
   /**
-   * After lost events: the clock becomes exactly the dots that the records hold, so that peers send again whatever else
-   * there is, and what is derived from the records is made anew. What is left of damaged ones goes, and of those that
-   * `isDamaged` names. Reads the whole store, telling `visit` each row that stays, and this replica needs a new actor.
+   * Recovers from lost events. Shrinks the clock to exactly the dots that the records hold, so that peers resend the
+   * rest, and rebuilds everything derived from the records. Deletes the rows for which `isCorrupt` is true, by default
+   * the undecodable ones. Reads the whole store and calls `visit` for each remaining row. The replica needs a new actor
+   * afterwards.
    */
   shrinkToHeld(
     visit: (path: Path, row: Row) => void,
@@ -443,13 +488,14 @@ export class Engine extends Records {
     const held = new Clock();
     this.#uncovered.clear();
     this.#isUncoveredChanged = true;
-    // ⚑ forget-lost: else what was lost of the paths held before would count as removed here, and be removed at members.
+    // ⚑ forget-lost: otherwise lost dots on the previously held paths would count as removed here, and members would
+    // remove them too.
     this.#earlier.narrow(() => []);
     for (const [path, row] of this.rows('', PATHS_END)) {
       const { entries, causalContext } = row;
       visit(path, row);
       this.#note(path, EMPTY_ROW, row);
-      // What the clock forgets, the residue of a row may have said as well: there it counts again.
+      // A row's causal context may contain dots that the clock is about to lose. They count as context again.
       const covered = this.#resolve(causalContext);
       if (covered !== null) this.#uncover(covered);
       for (const entry of entries) {
@@ -461,7 +507,7 @@ export class Engine extends Records {
     this.actor = null;
   }
 
-  /** How often the clock has come to contain less than before, in this run. */
+  /** Number of times the clock has shrunk in this run. */
   get fallCount(): number {
     return this.#fallCount;
   }
@@ -471,12 +517,12 @@ export class Engine extends Records {
     this.#fallCount++;
   }
 
-  // ---------------------------------------------------------------- holding other paths than before
+  // ---------------------------------------------------------------- changing the set of held paths
 
   /**
-   * This replica holds more from now on than what lies under `prefixes`. Its clock falls back to what is true for all of that:
-   * the dots that are held here, and the events of the actors for which `isOwn`, since what they wrote is here. So peers send
-   * what is new here, and little else. Reads the whole dot index.
+   * Prepares the replica to hold more than the paths under `prefixes`. Rolls the clock back to what is true for the
+   * wider set: the dots held here, plus all events of the actors for which `isOwn` is true, whose writes are already
+   * here. Peers then send the new paths and little else. Reads the whole dot index.
    */
   widen(prefixes: readonly Path[], isOwn: (actor: Actor) => boolean): void {
     const held = new Clock();
@@ -492,27 +538,36 @@ export class Engine extends Records {
     this.prune();
   }
 
-  /** Paths are held since this event that were not held before. */
+  /** Records `dot` as the event with which the replica started to hold more paths. */
   widened(dot: Dot): void {
     this.#earlier.widened(dot);
   }
 
-  /** Who follows changes, and has not read so many events of that actor, may have missed something that no event tells any more. */
+  /**
+   * A change feed reader that has not reached this event number of `actor` may have missed changes that no stored event
+   * shows.
+   */
   unadvertisedUpTo(actor: Actor): number {
     return Math.max(this.watermarks.max(actor), this.#earlier.widenings.max(actor));
   }
 
-  /** Of some paths more was seen than the clock says. */
+  /** True while more has been seen of some paths than the clock says. */
   get isWidened(): boolean {
     return !this.#earlier.isEmpty;
   }
 
-  /** What was seen of paths counts from now on only where `narrow` leaves one of their prefixes: others are not held any more. */
+  /**
+   * Restricts the earlier clocks to the prefixes that `narrow` returns, because the replica stops holding the other
+   * paths.
+   */
   narrow(narrow: (prefixes: readonly Path[]) => readonly Path[]): void {
     this.#earlier.narrow(narrow);
   }
 
-  /** Writes what is written once for all changes of a batch: of the dot index, the clock, the floors, the union of residue. Call it before every commit. */
+  /**
+   * Writes the state that is saved once per batch: the dot index, the clock, the GC watermarks and the union of causal
+   * contexts. Call it before every commit.
+   */
   closeBatch(): void {
     this.#dotIndex.save();
     this.#storedClock.save(writer);
@@ -541,7 +596,10 @@ export class Engine extends Records {
     }
   }
 
-  /** As it is where there is nothing to add to it: a number, which costs a record a byte. */
+  /**
+   * Adds `more` to a causal context. Returns the context unchanged if that adds nothing, because a shared number costs
+   * a record only one byte.
+   */
   #extended(causalContext: CausalContext, more: Clock | null): CausalContext {
     const own = this.#unpruned(causalContext);
     if (more === null || more.isEmpty) return own === null ? null : causalContext;
@@ -569,9 +627,9 @@ export class Engine extends Records {
     this.#isUncoveredChanged = true;
   }
 
-  /** With the row, what is known of when it expires and of what it covers. */
+  /** Also updates the expiry index and the causal context bookkeeping. */
   protected override write(path: Path, before: Row, next: Row): void {
-    // Residue that the clock has come to contain says nothing any more, and would keep a row that is empty.
+    // A causal context that the clock contains is redundant, and would keep an empty row alive.
     const isPruned = next.causalContext !== null && this.#unpruned(next.causalContext) === null;
     const after = isPruned ? { entries: next.entries, causalContext: null } : next;
     super.write(path, before, after);

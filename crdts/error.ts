@@ -1,15 +1,18 @@
 /**
- * The one error class of hearsay. The `code` is API and stays; the text may be bettered at any time.
- * The facts (which key, how many bytes, which limit) are in `facts`, the error that caused this one in `cause`.
+ * The error class of hearsay. Match on `code`, which is a stable part of the API. The message may change in any
+ * release. `facts` holds the details (the key, a byte count, a limit), and `cause` holds the underlying error.
  */
 
 export class HearsayError extends Error {
   override readonly name = 'HearsayError';
-  /** Stable, in UpperCamelCase: `InvalidValue`, `StorageFailed`, … The whole list is in docs/reference/ERRORS.md. */
+  /** A stable identifier such as `InvalidValue` or `StorageFailed`. docs/reference/ERRORS.md lists all codes. */
   readonly code: string;
   readonly facts: Readonly<Record<string, unknown>>;
 
-  /** Also of another copy of this class: what a page loads of `hearsay` has one, and its bundler may add that of `hearsay/client`. */
+  /**
+   * Also matches instances of another copy of this class. A page can load one with `hearsay` and another with
+   * `hearsay/client`.
+   */
   static override [Symbol.hasInstance](value: unknown): boolean {
     if (this !== HearsayError) return Function.prototype[Symbol.hasInstance].call(this, value);
     return value instanceof Error && 'code' in value && 'facts' in value;
@@ -23,6 +26,9 @@ export class HearsayError extends Error {
   }
 }
 
-/** What is too long, deep or large: `limit` is in the text and in the facts. */
+/**
+ * Creates the error for something too long, deep or large. `limit` appears in the message and in the facts. `what`
+ * starts the sentence. `advice` ends it, without a full stop.
+ */
 export const overLimit = (code: string, what: string, limit: number, advice: string): HearsayError =>
-  new HearsayError(code, `${what} is over the limit of ${limit}: ${advice}`, { limit });
+  new HearsayError(code, `${what} exceeds the limit of ${limit}: ${advice}.`, { limit });

@@ -1,11 +1,11 @@
 /**
- * Handles: how an app reads and writes. `store.counter('visits').add(1)` and its kin, over whatever can read rows and
- * take edits: the in-memory `Replica` of this floor, and the durable store that `open()` gives.
+ * Handles are the API through which an app reads and writes, as in `store.counter('visits').add(1)`. They work on any
+ * `Host`: the in-memory `Replica` of this layer, or the durable store that `open()` returns.
  *
- * Reads are synchronous and answer from this replica as it is now. What a write returns is the host's affair (`W`): nothing
- * in memory, a handle that can be awaited in a durable store.
+ * Reads are synchronous and return the current state of the local replica. The host decides what a write returns (`W`):
+ * `void` in memory, an awaitable `Write` in a durable store.
  *
- * A handle is a name, not a thing: making one costs nothing and reads nothing, and it never goes stale.
+ * A handle holds a path and no data. Creating one is cheap and reads nothing, and a handle never goes stale.
  */
 import { readStored } from './corruption.ts';
 import { HearsayError } from './error.ts';
@@ -58,7 +58,7 @@ function isOffWinning<W>(host: Host<W>, options?: BiasOption): boolean {
   return options?.wins === 'off';
 }
 
-/** A path of one type, seen through a host. */
+/** Base class of the handles: a host and the path of one typed value in it. */
 class Handle<W> {
   protected readonly host: Host<W>;
   readonly path: Path;
@@ -77,92 +77,130 @@ class Handle<W> {
   }
 }
 
-/** One value; see types/register.ts. */
+/**
+ * A register holds one value. If replicas write concurrently, the write with the latest timestamp wins, and
+ * `conflicts()` returns all of the values until the next write replaces them.
+ */
 export class RegisterHandle<W, T extends Storable<T> = Value> extends Handle<W> {
-  /** The value, undefined when there is none; with concurrent writes the winner. Each call decodes a fresh copy. */
+  /**
+   * Returns the value, or undefined if there is none. After concurrent writes, returns the winner. Each call decodes a
+   * fresh copy, which the caller may modify.
+   */
   get(): T | undefined {
     return this.read(registerValue) as T | undefined;
   }
 
-  /** Every concurrent value, the winner first. More than one: somebody should look, and write what is right. */
+  /**
+   * Returns all concurrently written values, the winner first. The array is empty if the register has no value. More
+   * than one element means a conflict: call `set` to resolve it.
+   */
   conflicts(): T[] {
     return this.read(registerConflicts) as T[];
   }
 
-  /** Throws `InvalidValue`, `ValueTooDeep`, `ValueTooLarge`, `InvalidTtl`. */
+  /**
+   * Replaces the value, and any conflicting values that this replica has seen. Throws `InvalidValue`, `ValueTooDeep`
+   * (over 32 levels), `ValueTooLarge` (over 1 MiB) or `InvalidTtl`.
+   */
   set(value: T, options?: TtlOption): W {
     return this.write(setRegister(this.path, value, expiryAt(this.host, options)));
   }
 
-  /** Removes the values seen here; a concurrent `set` survives. */
+  /** Removes the values that this replica has seen. A concurrent `set` survives. */
   delete(): W {
     return this.write(removeRecord(this.path));
   }
 }
 
-/** An exact counter; see types/counter.ts. */
+/**
+ * An integer counter that any replica can increment, decrement and reset. Concurrent additions are all counted, each
+ * exactly once.
+ */
 export class CounterHandle<W> extends Handle<W> {
-  /** The sum, 0 for a counter that is not there. Beyond ±(2^53 − 1) it is rounded: see `exact`. */
+  /** Returns the value, or 0 if the counter does not exist. Beyond ±(2^53 − 1) the result is rounded: use `exact()`. */
   get(): number {
     return Number(this.exact());
   }
 
+  /** Returns the value as a bigint, without rounding. */
   exact(): bigint {
     return this.read(counterValue);
   }
 
-  /** `amount`: a safe integer of either sign, default 1. Throws `InvalidAmount`. */
+  /** Adds `amount` (default 1), which may be negative. Throws `InvalidAmount` if it is not a safe integer. */
   add(amount = 1): W {
     return this.write(addToCounter(this.path, amount));
   }
 
+  /** Subtracts `amount` (default 1). Throws `InvalidAmount` if it is not a safe integer. */
   subtract(amount = 1): W {
     return this.add(-amount);
   }
 
-  /** Back to 0: takes away exactly what this replica has seen; concurrent additions survive. */
+  /** Resets the counter to 0 by cancelling the additions that this replica has seen. Concurrent additions survive. */
   reset(): W {
     return this.write(resetCounter(this.path));
   }
 }
 
-/** On or off; see types/toggle.ts. */
+/**
+ * A boolean flag, initially off. If `enable` and `disable` are concurrent, `enable` wins, unless the handle was created
+ * with `{ wins: 'off' }`.
+ */
 export class FlagHandle<W> extends Handle<W> {
+  /** Returns true if the flag is on. */
   get(): boolean {
     return this.read(isOn);
   }
 
+  /** Turns the flag on. With `ttlMs`, it turns off again after that time. Throws `InvalidTtl`. */
   enable(options?: TtlOption): W {
     return this.write(turnOn(this.path, expiryAt(this.host, options)));
   }
 
+  /** Turns the flag off. */
   disable(): W {
     return this.write(removalOf(this.path));
   }
 }
 
-/** A set of values; every element is its own record, so adding to a large set costs what adding to an empty one costs. */
+/**
+ * A set of values. If `add` and `remove` of one element are concurrent, `add` wins, unless the handle was created with
+ * `{ wins: 'off' }`. Each element is a separate record, so the cost of adding one does not depend on the size of the
+ * set.
+ */
 export class SetHandle<W, T extends Storable<T> = Value> extends Handle<W> {
-  /** Elements are the same when their canonical encodings are: `{a: 1, b: 2}` is `{b: 2, a: 1}`, 1 is not 1n. */
+  /**
+   * Returns true if the set contains `element`. Elements are compared by value: `{a: 1, b: 2}` equals `{b: 2, a: 1}`,
+   * but 1 does not equal 1n.
+   */
   has(element: T): boolean {
     return isOn(this.host.entries(elementPath(this.path, element)), this.host.nowMs());
   }
 
+  /**
+   * Adds `element`. With `ttlMs`, the element expires after that time. The element becomes part of the record's path,
+   * so one that takes the path over 1,024 bytes throws `PathTooLong`. Also throws `InvalidValue`, `ValueTooDeep` or
+   * `InvalidTtl`.
+   */
   add(element: T, options?: TtlOption): W {
     return this.write(turnOn(elementPath(this.path, element), expiryAt(this.host, options)));
   }
 
-  /** Removes it as seen here; a concurrent `add` wins, or loses, by the set's kind. */
+  /** Removes `element`. A concurrent `add` survives, unless the set was created with `{ wins: 'off' }`. */
   remove(element: T): W {
     return this.write(removalOf(elementPath(this.path, element)));
   }
 
-  /** Removes every element seen here. */
+  /** Removes every element that this replica has seen. */
   clear(): W {
     return removeUnder(this.host, this.path);
   }
 
-  /** The elements in the order of their encodings, all or a page of them. Writing while iterating is fine. */
+  /**
+   * Iterates over the elements, sorted by their binary encoding. Use `options` to read one page. It is safe to write
+   * while iterating.
+   */
   *values(options?: ScanOptions<T>): Generator<T> {
     for (const path of this.#paths(options)) yield readStored(path, () => parsePath(path).element) as T;
   }
@@ -171,7 +209,7 @@ export class SetHandle<W, T extends Storable<T> = Value> extends Handle<W> {
     return this.values();
   }
 
-  /** Counts by reading all elements. */
+  /** The number of elements. Computing it scans the whole set. */
   get size(): number {
     let count = 0;
     for (const _ of this.#paths()) count++;
@@ -189,7 +227,10 @@ export class SetHandle<W, T extends Storable<T> = Value> extends Handle<W> {
   }
 }
 
-/** What a key of the store and a field of a map have in common: any type may live there, several at once, each its own. */
+/**
+ * A key of the store or a field of a map. Its methods return a handle of each type. One place can hold several types at
+ * once, and they are independent: writing the counter does not affect the register.
+ */
 export class Place<W> {
   protected readonly host: Host<W>;
   protected readonly prefix: Path;
@@ -199,14 +240,17 @@ export class Place<W> {
     this.prefix = prefix;
   }
 
+  /** Returns the register at this place. */
   register<T extends Storable<T> = Value>(): RegisterHandle<W, T> {
     return new RegisterHandle(this.host, typed(this.prefix, 'register'));
   }
 
+  /** Returns the counter at this place. */
   counter(): CounterHandle<W> {
     return new CounterHandle(this.host, typed(this.prefix, 'counter'));
   }
 
+  /** Returns the flag at this place. `options.wins` selects the enable-wins (default) or the disable-wins flag. */
   flag(options?: BiasOption): FlagHandle<W> {
     return new FlagHandle(
       this.host,
@@ -214,15 +258,17 @@ export class Place<W> {
     );
   }
 
+  /** Returns the set at this place. `options.wins` selects the add-wins (default) or the remove-wins set. */
   set<T extends Storable<T> = Value>(options?: BiasOption): SetHandle<W, T> {
     return new SetHandle(this.host, typed(this.prefix, isOffWinning(this.host, options) ? 'set-remove-wins' : 'set'));
   }
 
+  /** Returns the map at this place. */
   map(): MapHandle<W> {
     return new MapHandle(this.host, typed(this.prefix, 'map'));
   }
 
-  /** A list is a map whose fields are named by their places: see list.ts. */
+  /** Returns the list at this place. A list is stored in the map at the same place, one field per item. */
   list<T extends Storable<T> = Value>(): List<W, T> {
     const list: List<W, T> = new ListHandle(
       this.host,
@@ -232,7 +278,7 @@ export class Place<W> {
     return list;
   }
 
-  /** What lives here: one for each type. */
+  /** Iterates over the contents of this place: one entry for each type that holds data. */
   *things(): Generator<Thing> {
     const { length } = this.prefix;
     for (const path of groupsIn(this.host, this.prefix, () => length + 1)) {
@@ -252,20 +298,23 @@ export class Place<W> {
     return type.startsWith('flag') ? new FlagHandle(this.host, path).get() : [...new SetHandle(this.host, path)];
   }
 
-  /** True when anything lives here, of any type. */
+  /** Returns true if this place holds data of any type. */
   has(): boolean {
     return !this.things().next().done;
   }
 
-  /** Removes what this replica has seen here, of every type; concurrent updates survive. */
+  /**
+   * Removes the data of every type that this replica has seen at this place. Concurrent updates survive, except on the
+   * existing elements and flags that use `{ wins: 'off' }`.
+   */
   delete(): W {
     return removeUnder(this.host, this.prefix);
   }
 }
 
-/** An item of a list: whatever may live in a field of a map. */
+/** An item of a list. Like a field of a map, it can hold any type. */
 export class ListItem<W, T extends Storable<T> = Value> extends Place<W> implements ItemLike<T> {
-  /** It stays the same, wherever the item is moved. */
+  /** Identifies the item on every replica. It does not change when the item is moved. */
   readonly id: string;
   readonly #remove: () => W;
 
@@ -276,31 +325,34 @@ export class ListItem<W, T extends Storable<T> = Value> extends Place<W> impleme
   }
 
   /**
-   * The item as a map. Changing a field throws `TypeMismatch` while the item is an object that `push`, `insert` or `set` stored as one value:
-   * the list would go on showing that object.
+   * Returns the item as a map. Writing to that map throws `TypeMismatch` while the item is an object that `push`,
+   * `insert` or `set` stored as a single value, because the list would keep returning that object.
    */
   override map(): MapHandle<W> {
     const check = (): void => {
       if (Object.prototype.toString.call(this.register().get()) !== '[object Object]') return;
-      const text = 'this list item is stored as one value, so its fields cannot be changed one by one';
-      const advice = 'replace it with list.set(index, value), or create items with list.add().map()';
+      const text = 'Cannot change one field of a list item that is stored as a single value';
+      const advice = 'replace it with list.set(index, value), or create items with list.add().map().';
       throw new HearsayError('TypeMismatch', `${text}: ${advice}`, { id: this.id });
     };
     return new MapHandle(guarded(this.host, check), typed(this.prefix, 'map'));
   }
 
-  /** Removes it from the list. What is written to it concurrently survives. */
+  /** Removes the item from the list. Concurrent writes to the item survive. */
   override delete(): W {
     return this.#remove();
   }
 
-  /** What lives here, whole; a value where there are several types. Undefined: nothing does. */
+  /**
+   * The whole value of the item, or undefined if it does not exist. If the item holds several types, the register takes
+   * precedence.
+   */
   get value(): T | undefined {
     return (this.register().get() ?? this.things().next().value?.value()) as T | undefined;
   }
 }
 
-/** `host`, calling `check` before each write. */
+/** Wraps `host` so that `check` runs before each write. */
 const guarded = <W>(host: Host<W>, check: () => void): Host<W> =>
   new Proxy(host, {
     get(_, name: keyof Host<W>) {
@@ -311,47 +363,56 @@ const guarded = <W>(host: Host<W>, check: () => void): Host<W> =>
     },
   });
 
+/** An ordered list. Any replica can insert, move and delete items, and each item has a stable id. */
 export type List<W, T extends Storable<T> = Value> = ListHandle<W, T, ListItem<W, T>>;
 
-/** Named fields, each of any type, maps included. Update wins: what is written concurrently with a removal survives it. */
+/**
+ * A map of named fields. Each field can hold any type, including another map. Fields merge independently. If a field is
+ * updated and removed concurrently, the update survives.
+ */
 export class MapHandle<W> extends Handle<W> {
-  /** A field, to be used as any type: `map.field('tags').set().add('x')`. */
+  /** Returns a field, which can be used as any type: `map.field('tags').set().add('x')`. */
   field(name: string): Place<W> {
     return new Place(this.host, fieldPrefix(this.path, name));
   }
 
-  /** Sets a field that is a register: short for `field(name).register().set(value)`. */
+  /** Sets the register in a field. Shorthand for `field(name).register().set(value)`. */
   set<T extends Storable<T>>(name: string, value: T, options?: TtlOption): W {
     return this.field(name).register<T>().set(value, options);
   }
 
-  /** Reads a field that is a register. */
+  /** Returns the value of the register in a field, or undefined if there is none. Use `field` to read other types. */
   get(name: string): Value | undefined {
     return this.field(name).register().get();
   }
 
+  /** Returns true if the field holds data of any type. */
   has(name: string): boolean {
     return this.field(name).has();
   }
 
-  /** Removes what was seen under a field, of every type. */
+  /** Removes the data of every type that this replica has seen in a field. See `Place.delete`. */
   delete(name: string): W {
     return this.field(name).delete();
   }
 
-  /** Removes what was seen under every field. */
+  /** Removes the data that this replica has seen in all fields. */
   clear(): W {
     return removeUnder(this.host, this.path);
   }
 
-  /** The names of the fields where anything lives, in order, all or a page of them. Writing while iterating is fine. */
+  /**
+   * Iterates over the names of the fields that hold data, in UTF-8 order. Use `options` to read one page. It is safe to
+   * write while iterating.
+   */
   *keys(options?: ScanOptions): Generator<string> {
     for (const [name] of placesIn(this.host, this.path, this.path, options)) yield name;
   }
 
   /**
-   * The whole map as a plain object: registers by their value, counters by their sum, flags as booleans, sets as arrays,
-   * maps as objects, and lists as arrays. Where several types live under one name, the name of each but the first gets its type in brackets.
+   * Returns the whole map as a plain object. Registers become their values, counters numbers, flags booleans, maps
+   * objects, and sets and lists arrays. If a field holds several types, each type after the first appears as `name
+   * (type)`.
    */
   toObject(): { [name: string]: Value } {
     const fields = new Map<string, Value>();
@@ -363,8 +424,8 @@ export class MapHandle<W> extends Handle<W> {
 }
 
 /**
- * The places where anything lives and whose paths begin with `prefix`, with their names: the fields of the map at `level`,
- * or, where that is '', the keys.
+ * Yields the name and place of each field of the map at `level` that holds data and whose path starts with `prefix`. If
+ * `level` is '', yields keys instead.
  */
 function* placesIn<W>(
   host: Host<W>,
@@ -377,18 +438,19 @@ function* placesIn<W>(
     yield [readStored(place, () => nameAt(place, level.length)), new Place(host, place)];
 }
 
-/** One thing at one place: a key or a field, as one type. */
+/** The data of one type at a key or field. */
 export interface Thing {
   readonly type: TypeName;
-  /** Reads it whole: a set as an array, a map as an object. Costs what is in it. */
+  /** Reads the whole value: a set as an array, a map as an object. The cost is proportional to its size. */
   readonly value: () => Value;
 }
 
+/** One result of `scan`: the data of one type under one key. */
 export interface ScanItem extends Thing {
   readonly key: string;
 }
 
-/** Handles by key: what a store offers at its top. */
+/** The top-level API of a store: returns handles by key, and lists and deletes keys. */
 export class Handles<W> {
   protected readonly host: Host<W>;
 
@@ -396,51 +458,72 @@ export class Handles<W> {
     this.host = host;
   }
 
-  /** Everything under one key. Throws `PathTooLong` for keys over about 1,000 bytes. */
+  /**
+   * Returns the place for `key`, which gives access to all types. Throws `PathTooLong` if the key is longer than about
+   * 1,000 bytes.
+   */
   key(key: string): Place<W> {
     return new Place(this.host, keyPrefix(key));
   }
 
+  /** Returns the register under `key`: one value, where the last writer wins. `T` is not checked at run time. */
   register<T extends Storable<T> = Value>(key: string): RegisterHandle<W, T> {
     return this.key(key).register<T>();
   }
 
+  /** Returns the counter under `key`: an integer that counts all concurrent additions. */
   counter(key: string): CounterHandle<W> {
     return this.key(key).counter();
   }
 
+  /** Returns the flag under `key`: a boolean. By default, `enable` wins over a concurrent `disable`. */
   flag(key: string, options?: BiasOption): FlagHandle<W> {
     return this.key(key).flag(options);
   }
 
+  /**
+   * Returns the set under `key`. By default, `add` wins over a concurrent `remove`. To write a single value, use
+   * `register(key).set(value)`.
+   */
   set<T extends Storable<T> = Value>(key: string, options?: BiasOption): SetHandle<W, T> {
     return this.key(key).set<T>(options);
   }
 
+  /** Returns the map under `key`: named fields of any type, which merge independently. */
   map(key: string): MapHandle<W> {
     return this.key(key).map();
   }
 
+  /** Returns the list under `key`: ordered items that can be inserted, moved and deleted. */
   list<T extends Storable<T> = Value>(key: string): List<W, T> {
     return this.key(key).list<T>();
   }
 
-  /** True when anything lives under `key`, of any type. */
+  /** Returns true if `key` holds data of any type. */
   has(key: string): boolean {
     return this.key(key).has();
   }
 
-  /** Removes what this replica has seen under `key`, of every type; concurrent updates survive. */
+  /**
+   * Removes the data of every type that this replica has seen under `key`. Concurrent updates survive, except on the
+   * existing elements and flags that use `{ wins: 'off' }`.
+   */
   delete(key: string): W {
     return this.key(key).delete();
   }
 
-  /** The keys that begin with `prefix` and where anything lives, in UTF-8 order. Writing while iterating is fine. */
+  /**
+   * Iterates over the keys that start with `prefix` and hold data, in UTF-8 order. Use `options` to read one page. It
+   * is safe to write while iterating.
+   */
   *keys(prefix?: string, options?: ScanOptions): Generator<string> {
     for (const [key] of this.#places(prefix, options)) yield key;
   }
 
-  /** What lives under the keys that begin with `prefix`: an item for each key and type. Writing while iterating is fine. */
+  /**
+   * Iterates over the data under the keys that start with `prefix`: one item for each key and type. `options.limit`
+   * counts keys, not items. It is safe to write while iterating.
+   */
   *scan(prefix?: string, options?: ScanOptions): Generator<ScanItem> {
     for (const [key, place] of this.#places(prefix, options)) {
       for (const thing of place.things()) yield { key, ...thing };

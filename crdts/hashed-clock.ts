@@ -1,9 +1,9 @@
 /**
- * Hashes of clocks: 64 bits, so that two replicas find out that their clocks are equal without sending them.
+ * 64-bit hashes of clocks, with which two replicas detect that their clocks are equal without sending them.
  *
- * The hash of a clock is the sum of a hash of each actor's intervals: the order of actors does not matter, some of the
- * actors can be compared alone (src/repair/digest.ts), and a change costs its actor alone, where the clock keeps up its
- * hash. Not against forgery: actors are random and peers are members.
+ * The hash of a clock is the sum of one hash per actor. So the order of actors does not matter, a subset of actors can
+ * be compared (src/repair/digest.ts), and a `HashedClock` rehashes only the actors that changed. The hash does not
+ * resist forgery: actors are random and peers are members.
  */
 import { Clock } from './clock.ts';
 import type { Actor } from './dot.ts';
@@ -11,7 +11,9 @@ import type { Actor } from './dot.ts';
 /** Two unsigned 32-bit numbers; equal clocks have equal hashes. */
 export type ClockHash = readonly [high: number, low: number];
 
-/** A clock that keeps up its hash: with thousands of actors, `hashOf` costs what changed since it was asked last. */
+/**
+ * A clock that maintains its hash incrementally. `hashOf` only rehashes the actors that changed since the last call.
+ */
 export class HashedClock extends Clock {
   readonly #shares = new Map<Actor, ClockHash>();
   readonly #stale = new Set<Actor>();
@@ -60,7 +62,7 @@ export function hashOf(clock: Clock): ClockHash {
   return [high, low];
 }
 
-/** The share of one actor in the hash; [0, 0] for an actor that is not in the clock. */
+/** Returns one actor's term of the hash, or [0, 0] if the actor is not in the clock. */
 export function hashOfActor(clock: Clock, actor: Actor): ClockHash {
   const intervals = clock.intervalsOf(actor);
   if (intervals.length === 0) return [0, 0];

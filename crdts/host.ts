@@ -1,6 +1,6 @@
 /**
- * What handles stand on: whatever can read rows and take edits. And what they all ask of it: what is there, by the rule of each type,
- * and what removes it.
+ * `Host` is the interface that handles use to read rows and apply edits. This file also holds the helpers that all
+ * handles share: testing whether a record is present, and removing it, each by the rule of its type.
  */
 import { readStored } from './corruption.ts';
 import { HearsayError } from './error.ts';
@@ -14,65 +14,79 @@ import { removeRecord } from './types/register.ts';
 import { isOn, turnOffForGood } from './types/toggle.ts';
 
 export interface Host<W> {
-  /** The dots of the record at `path`. */
+  /** Returns the dots of the record at `path`. */
   entries(path: Path): readonly Entry[];
-  /** The records with `start` <= path < `end` in path order, or backwards; may be written to while it is read. */
+  /**
+   * Yields the records with `start` <= path < `end`, in path order or reversed. It is safe to write while iterating.
+   */
   scan(start: Path, end: Path, reverse?: boolean): Iterable<readonly [Path, readonly Entry[]]>;
-  /** Carries the edits out, all or none. */
+  /** Applies the edits atomically. */
   write(edits: readonly Edit[]): W;
-  /** Removes all that lies under a prefix, for hosts that need not know what that is. */
+  /** Removes everything under a prefix. For hosts that can do so without listing the records first. */
   removeUnder?(prefix: Path): W;
-  /** Wall time in ms, for times to live. */
+  /** Returns the wall clock time in ms, for times to live. */
   nowMs(): number;
-  /** Throws for an object of options that has others than `name`. Without it they are passed over. */
+  /**
+   * Throws if `options` has a property other than `name`. If the host omits this method, unknown options are ignored.
+   */
   check?(options: TtlOption & BiasOption, name: 'ttlMs' | 'wins'): void;
-  /** Names for new items of lists. Without it none can be made. */
+  /** Generates positions for new list items. Without it, no items can be created. */
   readonly positions?: Positions;
-  /** What is known of lists, as they are read here at the moment. Without it, it is found out with each question. */
+  /** Cached item counts of lists. Without the cache, every query recounts. */
   readonly lists?: Lists | undefined;
 }
 
 export interface TtlOption {
-  /** Time to live in ms, more than 0; absent: for ever. A concurrent write with a longer one, or none, prolongs it. */
+  /**
+   * Time to live in ms, greater than 0. By default the value never expires. A concurrent write with a longer time to
+   * live, or with none, extends it.
+   */
   readonly ttlMs?: number | undefined;
 }
 
 export type BiasOption = {
-  /** Who wins when on and off (add and remove) are concurrent. Part of the name: the two kinds are different things. */
+  /**
+   * Which side wins when on and off (or add and remove) are concurrent. Default 'on'. The choice is part of the type:
+   * under one key, the 'on' and 'off' variants hold separate data.
+   */
   readonly wins?: 'on' | 'off';
 };
 
-/** Which part of what is listed: keys, the fields of a map, the elements of a set. Only that part is read. */
+/** Selects a page of keys, map fields or set elements. Only that page is read. */
 export interface ScanOptions<T = string> {
-  /** Start behind this one (before it, with `reverse`); it need not exist. */
+  /** Start after this one (before it, with `reverse`). It need not exist. */
   readonly after?: T | undefined;
-  /** At most this many; default all. */
+  /** Return at most this many. By default there is no limit. */
   readonly limit?: number | undefined;
+  /** Iterate in descending order. */
   readonly reverse?: boolean | undefined;
 }
 
-/** What `read` makes of the record at `path`. Throws `RecordDamaged` where that makes no sense any more. */
+/** Applies `read` to the record at `path`. Throws `RecordDamaged` if the record cannot be decoded. */
 export const readRecord = <Result>(
   host: Pick<Host<unknown>, 'entries' | 'nowMs'>,
   path: Path,
   read: (entries: readonly Entry[], nowMs: number) => Result,
 ): Result => readStored(path, () => read(host.entries(path), host.nowMs()));
 
-/** True when the record counts as there, by the rule of its type. Throws `RecordDamaged` for a path of none. */
+/**
+ * Returns true if the record is present by the rule of its type. Throws `RecordDamaged` if the path has no valid type.
+ */
 export function isPresent(path: Path, entries: readonly Entry[], nowMs: number): boolean {
   const type = readStored(path, () => typeOf(path));
   return type === 'register' || type === 'counter' ? liveEntries(entries, nowMs).length > 0 : isOn(entries, nowMs);
 }
 
 /**
- * A scan passes over so many records of a group that is known already before it jumps behind the group: to begin a new scan
- * costs about as much. With the first one of the group they are what a scan reads ahead when it begins.
+ * A scan steps over this many records of an already reported group before it seeks past the group. Starting a new scan
+ * costs about as much. Together with the group's first record, they fill the first page that a scan reads.
  */
 const PASSED_MAX = 7;
 
 /**
- * The groups of paths where anything lives, each by what its paths begin with; `endOf` says how long that is. Small groups are read
- * over in one scan, of a large one no more than a few records are read. `pathOf`: of what `after` names.
+ * Yields the prefix of each group of paths that holds data. `endOf` returns the length of a path's group prefix, and
+ * `pathOf` converts `after` to a prefix. Small groups are read in one scan. Only a few records of a large group are
+ * read.
  */
 export function* groupsIn<W, T>(
   host: Host<W>,
@@ -82,7 +96,7 @@ export function* groupsIn<W, T>(
   pathOf?: (after: T) => Path,
 ): Generator<Path> {
   const last = endOfPrefix(prefix);
-  // Without `after`: before all paths, or behind them.
+  // Without `after`, start before all paths, or after them in reverse.
   let group = after === undefined ? (reverse ? '\xff' : '\0') : pathOf!(after);
   for (let passed = PASSED_MAX; limit > 0 && passed === PASSED_MAX; ) {
     passed = 0;
@@ -103,11 +117,11 @@ export function* groupsIn<W, T>(
   }
 }
 
-/** The edits that remove what lives under `prefix`, each by the rule of its type. */
+/** Returns the edits that remove the data under `prefix`, each by the rule of its type. */
 export function removalsUnder<W>(host: Host<W>, prefix: Path): Edit[] {
   const edits: Edit[] = [];
   for (const [path, entries] of host.scan(prefix, endOfPrefix(prefix))) {
-    // Expired records are removed as well: their dots must not come to life under a later, longer time to live.
+    // Remove expired records too. A later, longer time to live must not revive their dots.
     if (isPresent(path, entries, 0)) edits.push(removalOf(path));
   }
   return edits;
@@ -123,10 +137,10 @@ export function expiryAt<W>(host: Host<W>, options?: TtlOption): number {
   if (options) host.check?.(options, 'ttlMs');
   const ttlMs = options?.ttlMs;
   if (ttlMs === undefined) return 0;
-  // A text would be put behind the time, and not added to it.
+  // A string would be concatenated to the time instead of added.
   const expires = Number.isFinite(ttlMs) ? Math.ceil(host.nowMs() + ttlMs) : Number.NaN;
   if (ttlMs > 0 && Number.isSafeInteger(expires)) return expires;
-  throw new HearsayError('InvalidTtl', `ttlMs must be positive, not ${ttlMs}`, { ttlMs });
+  throw new HearsayError('InvalidTtl', `ttlMs must be positive, not ${ttlMs}.`, { ttlMs });
 }
 
 export const removeUnder = <W>(host: Host<W>, prefix: Path): W =>

@@ -1,6 +1,6 @@
 /**
- * `hearsay/crdts`: the data model alone. No dependency, no network, no disk, no timers; runs wherever JavaScript runs.
- * Start with `Replica` (replica.ts); read record.ts for the one join behind every type.
+ * `hearsay/crdts`: the data model on its own. It has no dependencies, uses no network, disk or timers, and runs in any
+ * JavaScript runtime. Start with `Replica` (replica.ts). record.ts defines the join that all types share.
  */
 export { HearsayError } from './error.ts';
 export { type Actor, actorFrom } from './dot.ts';

@@ -1,15 +1,16 @@
 /**
- * How many items lie where in a list, so that the one at an index is found without reading over those before it. The places of a list are
- * cut into stretches, end to end:
+ * Caches how many items lie in each part of a list, so that finding the item at an index does not read all items before
+ * it. The positions of a list are divided into contiguous ranges, called *stretches*:
  *
  *     from ''              32 items
- *     from a0Kx3f9Qcab02   none: all of them were moved away
- *     from a0Kx3f9Qcab1f   to be counted
+ *     from a0Kx3f9Qcab02   0 items: all were moved away
+ *     from a0Kx3f9Qcab1f   not counted yet
  *
- * Always true: a stretch has as many items as it says, but for the places that it names as changed. So whoever holds records tells of each one
- * that changes (`changed`), and what that is about is looked at again when somebody asks.
+ * Invariant: a stretch's count is correct, apart from the positions that it lists as changed. The owner of the records
+ * must therefore report every changed record (`changed`). The affected positions are reread on the next query.
  *
- * Only what is looked at is counted (list-order.ts). The longer a list, the longer its stretches: their number grows with the root of its length.
+ * Stretches are counted lazily (list-order.ts). Longer lists have longer stretches: their number grows with the square
+ * root of the list's length.
  */
 import { toByteString } from './bytes.ts';
 import { AT, ITEM, TO } from './list-fields.ts';
@@ -18,32 +19,32 @@ import { isPosition } from './positions.ts';
 import type { Entry } from './record.ts';
 import { firstIndex } from './search.ts';
 
-/** Lists of one store of which it is known: those that were asked for last. */
+/** Number of lists cached per store. The least recently used is evicted. */
 const LISTS_MAX = 64;
-/** Stretches of a list whose items are kept as well: enough for who moves them between two places. */
+/** Number of stretches per list whose items are cached too. Enough for moving items between two positions. */
 const KNOWN_MAX = 8;
-/** More items than these are two stretches. */
+/** A stretch with more items is split in two. */
 const FOUND_MAX = 128;
-/** Places in a stretch that are looked at again one by one. With more, all of it is read. */
+/** Up to this many changed positions in a stretch are reread individually. Beyond that, the whole stretch is reread. */
 const PLACES_MAX = 16;
-/** Changed items that are still to be looked for elsewhere. With more of them, everything is counted again. */
+/** Maximum number of changed items whose moved positions await a lookup. Beyond that, the whole list is recounted. */
 const ITEMS_MAX = 4_096;
 
-/** Before all places, and behind them. */
+/** Bounds that sort before and after all positions. */
 export const BEGIN = '';
 export const END = '\xff';
 
-/** An item, and where it is now. */
+/** An item and its current position. */
 export interface Found {
   readonly id: string;
   readonly place: string;
 }
 
-/** Of the first of them that is at `place` or behind it. */
+/** Returns the index of the first item at or after `place`. */
 export const indexIn = (found: readonly Found[], place: string): number =>
   firstIndex(found.length, (i) => (found[i] as Found).place >= place);
 
-/** There is no item before `to`. This holds in one epoch of the list, and between two wall times. */
+/** States that there is no item before `to`. Valid for one epoch of the list, and between two wall clock times. */
 interface Skip {
   readonly to: string;
   readonly epoch: number;
@@ -54,21 +55,21 @@ interface Skip {
 /** Runs of fewer stretches are cheaper to step through than to look up. */
 const SKIP_MIN = 16;
 
-/** Up to where the next one begins. */
+/** A range of positions, from `from` to the start of the next stretch. */
 export class Stretch {
   from: string;
-  /** Items; null: to be counted. */
+  /** Number of items, or null if not counted yet. */
   count: number | null = null;
-  /** Read for that, and written since. */
+  /** Number of records read while counting, plus those written since. */
   recordCount = 0;
-  /** So it is from the one moment on, and before the other: items expire. Wall time in ms. */
+  /** The count is valid for `sinceMs` <= wall clock < `untilMs`, because items expire. */
   sinceMs = 0;
   untilMs = 0;
-  /** The items, where it was looked at lately. */
+  /** The items, if the stretch was used recently. */
   found: Found[] | null = null;
-  /** Places to be looked at again. */
+  /** Positions that must be reread. */
   changed: string[] = [];
-  /** Where the run of stretches without items that begins here ends; see `skipEmpty`. */
+  /** The end of the run of empty stretches that starts here. See `skipEmpty`. */
   skip: Skip | undefined;
 
   constructor(from: string) {
@@ -79,7 +80,7 @@ export class Stretch {
     return this.count === 0 && this.recordCount === 0 && this.changed.length === 0;
   }
 
-  /** But for what has changed. */
+  /** Returns true if the count is valid at `nowMs`, apart from the changed positions. */
   isSoAt(nowMs: number): boolean {
     return this.count !== null && this.sinceMs <= nowMs && nowMs < this.untilMs;
   }
@@ -88,7 +89,7 @@ export class Stretch {
     return this.changed.length === 0 && this.isSoAt(nowMs);
   }
 
-  /** Forgets its items, and how many there are, where that is not sure. */
+  /** Drops the cached items, and also the count if it may be stale. */
   forget(isChanged = this.changed.length > 0): void {
     if (isChanged) this.count = null;
     this.found = null;
@@ -97,23 +98,22 @@ export class Stretch {
 }
 
 const ITEMS = fieldPrefix('', ITEM).slice(0, -1);
-/** Of the maps that say where items were moved to, and what is there: behind the path of the list. */
+/** Paths of the two maps that record moves, relative to the list's path. */
 export const MOVES = [TO, AT].map((name) => typed(fieldPrefix('', name), 'map')) as [to: Path, at: Path];
 
 export class ListCounts {
   readonly stretches: Stretch[] = [new Stretch(BEGIN)];
-  /** Those whose items are kept, the one looked at last at the end. */
+  /** The stretches whose items are cached, most recently used last. */
   #known: Stretch[] = [];
-  /** Some item may be elsewhere than where it was made; undefined: nobody has looked, and nothing is counted. */
+  /** True if some item may have been moved. Undefined until first checked, in which case nothing is counted yet. */
   hasMoves: boolean | undefined;
-  /** Items that have changed, and may be elsewhere: that is to be looked at again as well. */
+  /** Changed items that may have been moved. Their current positions must be reread too. */
   readonly changedItems = new Set<string>();
-  /** Grows with each change. */
+  /** Incremented on every change. */
   version = 0;
-  /** Grows whenever a stretch without items may have gained one. */
+  /** Incremented whenever an empty stretch may have gained an item. */
   epoch = 0;
 
-  /** The stretch there. */
   at(i: number): Stretch {
     return this.stretches[i] as Stretch;
   }
@@ -122,15 +122,15 @@ export class ListCounts {
     return this.stretches[i + 1]?.from ?? END;
   }
 
-  /** Of the stretch that has `place`, or, with `isBefore`, what comes right before it. */
+  /** Returns the index of the stretch that contains `place`, or, with `isBefore`, the positions just before it. */
   indexOf(place: string, isBefore = false): number {
     const isBehind = ({ from }: Stretch): boolean => from > place || (isBefore && from === place);
     return firstIndex(this.stretches.length, (i) => isBehind(this.at(i))) - 1;
   }
 
   /**
-   * The first stretch from `start` on that may have items, or the last one. A large delete leaves thousands without any, so the end of such a run
-   * is remembered.
+   * Returns the index of the first stretch from `start` on that may have items, or of the last stretch. A large delete
+   * leaves thousands of empty stretches, so the end of such a run is cached.
    */
   skipEmpty(start: number, nowMs: number): number {
     const { skip } = this.at(start);
@@ -146,7 +146,7 @@ export class ListCounts {
     return i;
   }
 
-  /** Keeps the items of a stretch while it is among those looked at last. */
+  /** Caches the items of a stretch for as long as it is among the most recently used. */
   keep(stretch: Stretch, found: Found[]): void {
     stretch.found = found;
     if (this.#known.at(-1) === stretch) return;
@@ -154,19 +154,19 @@ export class ListCounts {
     if (this.#known.push(stretch) > KNOWN_MAX) this.#known.shift()?.forget();
   }
 
-  /** What lies at `place` may not be what it was. */
+  /** Marks `place` as possibly changed. */
   recount(place: string): void {
     const { stretches } = this;
     let i = this.indexOf(place);
     const stretch = this.at(i);
     if (stretch.count === 0) this.epoch++;
     if (stretch.found === null || stretch.changed.push(place) > PLACES_MAX) stretch.forget(true);
-    // A list that is filled at one end and emptied at the other would keep them all.
+    // Drop empty neighbours. Otherwise a list used as a queue would accumulate them.
     while (stretches[i + 1]?.isEmpty === true) stretches.splice(i + 1, 1);
     while (stretches[i - 1]?.isEmpty === true) [{ from: stretch.from }] = stretches.splice(--i, 1) as [Stretch];
   }
 
-  /** An item is there for good, and where it was made. */
+  /** Records an item that has no time to live and has not been moved. */
   #add(id: string): void {
     const i = this.indexOf(id);
     const stretch = this.at(i);
@@ -193,7 +193,10 @@ export class ListCounts {
     this.keep(next, found);
   }
 
-  /** `rest`: the path of a record, from the fields of the list on. `isSeen`: nothing hides the last of the versions. */
+  /**
+   * Handles a changed record. `rest` is its path relative to the list. `isSeen` is true if nothing hides the last of
+   * the `versions`.
+   */
   changed(rest: Path, versions: readonly (readonly Entry[])[], isSeen: boolean): void {
     this.version++;
     if (rest.startsWith(ITEMS)) {
@@ -210,7 +213,8 @@ export class ListCounts {
     this.recount(nameAt(rest, move.length));
     if (rest.slice(endOfName(rest, move.length)) !== 'r') return;
     for (const { kind, body } of versions.flat()) {
-      // Where the item was, or is: a text, taken as its bytes have it, since the disk may have damaged it. To look where nothing is does no harm.
+      // The payload is the item's old or new position. Use the raw bytes, since they may be corrupt. Rereading a wrong
+      // position is harmless.
       if (kind === 'live') this.recount(toByteString(body.subarray(1, -1)));
     }
   }
@@ -226,17 +230,17 @@ export class ListCounts {
 const isThereForGood = (entries: readonly Entry[] = []): boolean =>
   entries.some(({ kind, expires }) => kind === 'live' && expires === 0);
 
-/** Of the lists in one store: all handles of a list share what is known of it. */
+/** The cached counts of the lists in one store. All handles of a list share them. */
 export class Lists {
   readonly #counts = new Map<Path, ListCounts>();
-  /** The one asked for last, which comes last. */
+  /** The most recently used list, which is last in `#counts`. */
   #last: Path | undefined;
 
   get isEmpty(): boolean {
     return this.#counts.size === 0;
   }
 
-  /** Of the list that is kept as the map at `path`. */
+  /** Returns the counts of the list stored as the map at `path`. */
   countsOf(path: Path): ListCounts {
     const counts = this.#counts.get(path) ?? new ListCounts();
     if (path === this.#last && this.#counts.has(path)) return counts;
@@ -248,12 +252,12 @@ export class Lists {
     return counts;
   }
 
-  /** The record at `path` is read otherwise than before. `versions`: its dots as they were read, and as they are now. */
+  /** Reports that the visible state of the record at `path` changed. `versions` are its old and new dots. */
   changed(path: Path, ...versions: readonly (readonly Entry[])[]): void {
     this.#changed(path, versions, false);
   }
 
-  /** As `changed`, where it was written to below all that may hide it. */
+  /** Like `changed`, for a write to the underlying store, beneath any layer that may hide the record. */
   written(path: Path, before: readonly Entry[], after: readonly Entry[]): void {
     if (!this.isEmpty) this.#changed(path, [before, after], true);
   }
@@ -263,7 +267,7 @@ export class Lists {
       if (path.startsWith(list)) counts.changed(path.slice(list.length), versions, isSeen);
   }
 
-  /** What is read under `prefix` has changed otherwise. */
+  /** Drops the counts of the lists that overlap `prefix`, after a change that was not reported record by record. */
   forget(prefix: Path): void {
     for (const [list, counts] of this.#counts) {
       if (!list.startsWith(prefix) && !prefix.startsWith(list)) continue;

@@ -1,28 +1,31 @@
-/** How the fields of a map are those of a list (list.ts), and what such a map comes to as a value. */
+/** The field names with which a map stores a list (list.ts), and the conversion of such a map to a value. */
 import { isPosition } from './positions.ts';
 import type { Value } from './value.ts';
 
-/** Before the name of an item. */
+/** Prefix of an item's field name. */
 export const ITEM = '|';
-/** Where items are that were moved. */
+/** The fields that record moves. */
 export const TO = '~to';
 export const AT = '~at';
 
-/** The value of a map whose fields have these: that of a list as an array, in its order. */
+/**
+ * Converts the fields of a map to a value: an array in list order if they all belong to a list, and an object
+ * otherwise.
+ */
 export function valueOfFields(fields: ReadonlyMap<string, Value>): Value {
   const isList = fields.size > 0 && [...fields.keys()].every(isListField);
   return isList ? itemsOfFields(fields) : Object.fromEntries(fields);
 }
 
-/** Whether a field of a map is part of a list. */
+/** Returns true if a map field is part of a list. */
 export const isListField = (name: string): boolean => name === TO || name === AT || isItem(name);
 
-/** Of an item with several types, the others have theirs behind the name. */
+/** If an item has several types, all but the first have the type appended to the name. */
 const isItem = (name: string): boolean => name.startsWith(ITEM) && isPosition(name.slice(1).split(' ')[0] as string);
 
 type Moves = Readonly<Record<string, Value>>;
 
-/** Of those fields, the items of a list. */
+/** Returns the values of the list items among `fields`, in list order. */
 export function itemsOfFields(fields: ReadonlyMap<string, Value>): Value[] {
   const to = fields.get(TO) as Moves | undefined;
   const at = fields.get(AT) as Moves | undefined;

@@ -1,8 +1,9 @@
 /**
- * What lies where in a list that is kept as list.ts says: its items in their order, from an index or a place on, forwards and backwards.
+ * Reads the items of a list (list.ts) in order, forwards or backwards, starting at an index or a position.
  *
- * It is read a stretch at a time, and how many items that came to is noted (list-counts.ts). A stretch ends where many records were read,
- * whether items or not: what is deleted leaves a mark, and what is moved stays where it was as well.
+ * The list is read one stretch at a time, and each stretch's item count is cached (list-counts.ts). A stretch is
+ * bounded by the number of records read, not of items: a deleted item leaves a tombstone, and a moved item keeps its
+ * original record.
  */
 import { type Host, isPresent, readRecord } from './host.ts';
 import { BEGIN, END, type Found, indexIn, type ListCounts, Lists, MOVES, Stretch } from './list-counts.ts';
@@ -13,26 +14,26 @@ import type { Entry } from './record.ts';
 import { registerConflicts, registerValue } from './types/register.ts';
 import type { Value } from './value.ts';
 
-/** Records in a stretch: to read one takes some 50 µs. */
+/** Records per stretch. Reading a stretch takes about 50 µs. */
 const RECORDS_MAX = 32;
-/** In a long list, one more for each so many stretches. */
+/** In a long list, a stretch gets one more record for every this many stretches. */
 const STRETCHES_A_RECORD = 64;
-/** Of an item that is known to be there, so many records are passed over; then a new scan begins behind it. */
+/** A scan steps over this many records of an item already known to exist, and then seeks past the item. */
 const PASSED_MAX = 7;
 
-/** Before whatever comes behind `place`. */
+/** Returns a bound that sorts after `place` and before every later position. */
 const behind = (place: string): string => `${place}\x02`;
 
 const isPlace = (name: Value | undefined): name is string => typeof name === 'string' && isPosition(name);
 
-/** Others may write any name as that of a place: where it is too long, nothing is there. */
+/** A peer can write any string as a position. One that is too long for a path holds no item. */
 const hasPath = (map: Path, { length }: string): boolean => map.length + length + '0\0r'.length <= PATH_BYTES_MAX;
 
 export const registerIn = (map: Path, name: string): Path => typed(fieldPrefix(map, name), 'register');
 
 type Readable = Pick<Host<unknown>, 'entries' | 'scan' | 'nowMs' | 'lists'>;
 
-/** What is being read: from the one place on, and before the other. */
+/** The range being read: `from` <= position < `to`. */
 interface Span {
   from: string;
   to: string;
@@ -43,14 +44,14 @@ interface Span {
 export class ListOrder {
   readonly #host: Readable;
   readonly #list: Path;
-  /** Where items were moved to: a map of places by id, and one of ids by place. */
+  /** Paths of the maps that record moves: id → position, and position → id. */
   readonly to: Path;
   readonly at: Path;
-  /** What was read is so from the one moment on, and before the other: items expire. */
+  /** What was read is valid for `#sinceMs` <= wall clock < `#untilMs`, because items expire. */
   #sinceMs = 0;
   #untilMs = 0;
 
-  /** `list`: the map that it is kept as. */
+  /** `list` is the path of the map that stores the list. */
   constructor(host: Readable, list: Path) {
     this.#host = host;
     this.#list = list;
@@ -58,7 +59,7 @@ export class ListOrder {
     this.at = list + MOVES[1];
   }
 
-  // ---------------------------------------------------------------- what is there
+  // ---------------------------------------------------------------- queries
 
   get length(): number {
     const counts = this.#counts();
@@ -71,7 +72,7 @@ export class ListOrder {
     return length;
   }
 
-  /** The item at `index`; from the end where that is negative. */
+  /** Returns the item at `index`. A negative index counts from the end. */
   nth(index: number): Found | undefined {
     const counts = this.#counts();
     const nowMs = this.#host.nowMs();
@@ -87,7 +88,10 @@ export class ListOrder {
     return undefined;
   }
 
-  /** What is there behind `place` (null: from the beginning), in order; with `isReverse`, before it (null: from the end), backwards. */
+  /**
+   * Yields the items after `place` in order, or, with `isReverse`, those before it in reverse order. Null yields all
+   * items.
+   */
   *from(place: string | null, isReverse = false): Generator<Found> {
     const last = isReverse ? BEGIN : END;
     let edge = isReverse ? (place ?? END) : place === null ? BEGIN : behind(place);
@@ -107,25 +111,27 @@ export class ListOrder {
         const each = found[next] as Found;
         yield each;
         if (counts.version === version && this.#host.nowMs() < untilMs) continue;
-        // Something was written meanwhile, or has expired.
+        // The list was written to in the meantime, or an item has expired.
         edge = isReverse ? each.place : behind(each.place);
         break;
       }
     }
   }
 
-  /** Where the item is. A move of which somebody has deleted a part, without having seen the other, is none. */
+  /**
+   * Returns the item's current position. A move does not count if one of its two records was deleted without the other.
+   */
   placeOf(id: string): string {
     const place = this.#value(this.to, id);
     return isPlace(place) && this.#value(this.at, place) === id ? place : id;
   }
 
-  /** The concurrent values of a field of `to`, the winner first. */
+  /** Returns the concurrent values of a field of `to`, the winner first. */
   movesOf(name: string): Value[] {
     return hasPath(this.to, name) ? readRecord(this.#host, registerIn(this.to, name), registerConflicts) : [];
   }
 
-  /** The item whose place that is. `hasMoves`: false where each is where it was made. */
+  /** Returns the item at `place`. Pass false for `hasMoves` if no item has been moved. */
   itemAt(place: string, hasMoves = true): Found | undefined {
     if (!isPlace(place)) return undefined;
     const id = hasMoves ? this.#value(this.at, place) : undefined;
@@ -152,7 +158,7 @@ export class ListOrder {
     return isPresent(path, entries, this.#noted(entries));
   }
 
-  /** Notes when what these dots come to ends, or has ended. Returns the time. */
+  /** Narrows the validity interval by the expiry times of these dots. Returns the current time. */
   #noted(entries: readonly Entry[]): number {
     const nowMs = this.#host.nowMs();
     for (const { expires } of entries) {
@@ -164,7 +170,7 @@ export class ListOrder {
 
   // ---------------------------------------------------------------- stretches
 
-  /** What is known, but for what has changed since. */
+  /** Returns the cached counts, with all changed positions marked. */
   #counts(): ListCounts {
     const counts = (this.#host.lists ?? new Lists()).countsOf(this.#list);
     counts.hasMoves ??= this.#host.scan(this.to, endOfPrefix(this.to))[Symbol.iterator]().next().done !== true;
@@ -177,8 +183,8 @@ export class ListOrder {
   }
 
   /**
-   * Sees to it that the stretch at `i` is counted. Where there is much in it, only what follows `edge` is (with `isReverse`, what comes
-   * before it), and the rest becomes stretches of its own. Returns the index of the one that is counted.
+   * Ensures that the stretch at `i` is counted. If it is large, counts only the part after `edge` (before it, with
+   * `isReverse`) and splits off the rest. Returns the index of the counted stretch.
    */
   #count(counts: ListCounts, i: number, nowMs: number, isReverse: boolean, edge?: string): number {
     const stretch = counts.at(i);
@@ -210,7 +216,10 @@ export class ListOrder {
     stretch.untilMs = this.#untilMs;
   }
 
-  /** Looks again at the places in it that have changed. False: all of it is to be read, for there may be too much in it by now, or nothing. */
+  /**
+   * Rereads the changed positions of a stretch. Returns false if the whole stretch must be reread, because it may have
+   * become too large or empty.
+   */
   #repair({ hasMoves }: ListCounts, stretch: Stretch, recordsMax: number): boolean {
     const { found, changed } = stretch;
     if (changed.length === 0 || found === null) return changed.length === 0;
@@ -226,7 +235,7 @@ export class ListOrder {
     return found.length > 0 && stretch.recordCount <= recordsMax;
   }
 
-  /** The items in a stretch that is counted. */
+  /** Returns the items of a counted stretch. */
   #itemsOf(counts: ListCounts, i: number): readonly Found[] {
     const stretch = counts.at(i);
     if (stretch.count === 0) return [];
@@ -236,7 +245,7 @@ export class ListOrder {
     return found;
   }
 
-  /** The items in `span`, in order; it ends earlier where there is much in it. */
+  /** Returns the items in `span`, in order. Shortens `span` if it has too many records. */
   #found({ hasMoves }: ListCounts, span: Span, isReverse: boolean): Found[] {
     this.#sinceMs = Number.NEGATIVE_INFINITY;
     this.#untilMs = Number.POSITIVE_INFINITY;
@@ -255,7 +264,7 @@ export class ListOrder {
       .sort((a, b) => (a.place < b.place ? -1 : 1));
   }
 
-  /** The names in `span` that follow `first` in the fields of `map` where anything lives. */
+  /** Returns the names in `span` of the fields of `map` that start with `first` and hold data, without that prefix. */
   #names(map: Path, first: string, span: Span, isReverse: boolean): string[] {
     const prefix = fieldPrefix(map, first).slice(0, -1);
     const names: string[] = [];

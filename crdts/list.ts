@@ -1,23 +1,26 @@
 /**
- * Lists: items in an order that everybody may change, each with an id that stays.
+ * Lists: ordered items that any replica can insert, move and delete. Each item has a stable id.
  *
- * A list is kept as a map, whose fields are its items. An item's field is named by its place (positions.ts), behind a bar, so that they lie in
- * order. So it has the laws of maps: what is written concurrently with a delete survives it, and an item may hold whatever a field may.
+ * A list is stored as a map with one field per item. The field name is `|` followed by the item's original position
+ * (positions.ts), so the fields sort in list order. That position is also the item's id. Lists therefore behave like
+ * maps: a write survives a concurrent delete, and an item can hold any type. The code calls a position a *place*.
  *
- * An item that is moved stays where it lies, and two more fields of the map say where it is to be found:
+ * Moving an item does not move its field. Two more fields of the map record the new position:
  *
- *     ~to   id → place     the latest of two concurrent moves wins
- *     ~at   place → id     in order
+ *     ~to   id → position     the later of two concurrent moves wins
+ *     ~at   position → id     sorted by position
  *
- * A move counts where both say the same, so that the item is there, and once. It brings nothing back that was deleted. list-order.ts reads
- * both orders as one.
+ * A move takes effect only if both fields agree, so every item appears exactly once. A move never revives a deleted
+ * item. list-order.ts merges the original and the moved positions into one order.
  *
- * A deleted item keeps its move, so that a concurrent edit brings it back at its last place. To bound what that leaves behind, the ids of such
- * items go into a ring of slots in `~to` (`#0`, `#1`, …; `#` is the next slot). The move of an id that drops out of the ring is removed.
+ * A deleted item keeps its move, so that a concurrent edit revives it at its last position. To bound this garbage, the
+ * ids of such items go into a ring of slots in `~to` (`#0`, `#1`, …; `#` holds the next slot). When an id drops out of
+ * the ring, its move is removed.
  *
- * Places grow when many items go into one gap, and a path has a maximum length. As a last resort, the items with long places around the gap are
- * moved to shorter ones, in the same order. Items with short places are never moved. Known limit: if another replica concurrently moves one of
- * the relocated items, its move may lose; if it inserts between two of them, its item ends up next to the group.
+ * Positions get longer when many items are inserted into one gap, and a path has a maximum length. As a last resort,
+ * the items with long positions around the gap are moved to shorter ones, in the same order. Items with short positions
+ * are never moved. Known limit: if another replica concurrently moves one of the relocated items, its move may lose. If
+ * it inserts between two of them, its item ends up next to the group.
  */
 import { HearsayError } from './error.ts';
 import { expiryAt, type Host, removalsUnder, type TtlOption } from './host.ts';
@@ -31,34 +34,44 @@ import type { Edit } from './records.ts';
 import { removeRecord, setRegister } from './types/register.ts';
 import type { Storable, Value } from './value.ts';
 
-/** A place may take half of what the list's path leaves, and at least this much. The other half is for what the item holds. */
+/**
+ * A position may use half of the path length that the list's path leaves, and at least this many characters. The other
+ * half is for the item's contents.
+ */
 const PLACE_CHARS_MIN = 160;
-/** Items on either side that are moved, at first and at most: a batch holds the moves of them all. */
+/** Initial and maximum number of items to relocate on each side of a gap. All their moves must fit in one batch. */
 const REACH_MIN = 16;
 const REACH_MAX = 1_024;
-/** Deleted items that keep their moves. Each takes three records. */
+/** Maximum number of deleted items that keep their moves. Each takes three records. */
 const DELETED_MOVES_MAX = 256;
 const RING = '#';
 
-/** What a list gives of an item. */
+/** The properties that a list requires of its items. */
 export interface ItemLike<T> {
   readonly id: string;
   readonly value: T | undefined;
 }
 
+/** Selects a page of a list. */
 export interface ItemsOptions {
-  /** Start behind the item with this id (before it, with `reverse`). */
+  /** Start after the item with this id (before it, with `reverse`). */
   readonly after?: string | undefined;
+  /** Return at most this many items. By default there is no limit. */
   readonly limit?: number | undefined;
+  /** Iterate from the end to the start. */
   readonly reverse?: boolean | undefined;
 }
 
-/** The places on both sides, without an item between them; null: the end of the list. */
+/** The positions on either side of a gap that contains no item. Null stands for that end of the list. */
 type Gap = readonly [left: string | null, right: string | null];
 
+/**
+ * An ordered list. Runs of items that replicas insert concurrently at the same point do not interleave. An index refers
+ * to the list as this replica currently sees it. To refer to an item across changes, use its id.
+ */
 export class ListHandle<W, T extends Storable<T>, Item extends ItemLike<T>> {
   protected readonly host: Host<W>;
-  /** Of the map. */
+  /** The path of the map that stores the list. */
   readonly path: Path;
   readonly #order: ListOrder;
   readonly #itemAt: (prefix: Path, id: string) => Item;
@@ -72,23 +85,26 @@ export class ListHandle<W, T extends Storable<T>, Item extends ItemLike<T>> {
 
   // ---------------------------------------------------------------- reading
 
-  /** How many there are. */
+  /** The number of items. */
   get length(): number {
     return this.#order.length;
   }
 
-  /** The item at `index`; from the end where it is negative. */
+  /** Returns the item at `index`, or undefined if there is none. A negative index counts from the end. */
   at(index: number): Item | undefined {
     const found = this.#order.nth(index);
     return found && this.item(found.id);
   }
 
-  /** The value at `index`: `at(index)?.value`. */
+  /** Returns the value at `index`, or undefined if there is none. Shorthand for `at(index)?.value`. */
   get(index: number): T | undefined {
     return this.at(index)?.value;
   }
 
-  /** The item with that id, whether or not it is there. Throws `ItemUnknown` for what no item can have. */
+  /**
+   * Returns a handle for the item with this id, whether or not the item exists. Throws `ItemUnknown` if the id is
+   * malformed.
+   */
   item(id: string): Item {
     return this.#itemAt(this.#prefixOf(checkId(id)), id);
   }
@@ -97,7 +113,7 @@ export class ListHandle<W, T extends Storable<T>, Item extends ItemLike<T>> {
     return fieldPrefix(this.path, ITEM + id);
   }
 
-  /** Items in their order, all or a page of them. Writing while iterating is fine. */
+  /** Iterates over the items in list order. Use the options to read one page. It is safe to write while iterating. */
   *items({ after, limit = Infinity, reverse = false }: ItemsOptions = {}): Generator<Item> {
     if (limit < 1) return;
     let left = limit;
@@ -107,6 +123,7 @@ export class ListHandle<W, T extends Storable<T>, Item extends ItemLike<T>> {
     }
   }
 
+  /** Like `items`, but yields the values. */
   *values(options?: ItemsOptions): Generator<T> {
     for (const { value } of this.items(options)) if (value !== undefined) yield value;
   }
@@ -115,10 +132,10 @@ export class ListHandle<W, T extends Storable<T>, Item extends ItemLike<T>> {
     return this.values();
   }
 
-  /** As of an array. */
+  /** Returns the values from index `start` up to but not including `end`, like `Array.prototype.slice`. */
   slice(start = 0, end = Infinity): T[] {
     let [from, to] = [start, end];
-    // Only the last ones are found without counting all.
+    // These cases need the length, which counts all items. Reading only the tail does not.
     if (end < 0 || (start < 0 && end < Infinity)) {
       const { length } = this;
       from = start < 0 ? Math.max(0, length + start) : start;
@@ -128,9 +145,9 @@ export class ListHandle<W, T extends Storable<T>, Item extends ItemLike<T>> {
     return values.filter((value) => value !== undefined);
   }
 
-  /** `count` items from the one at `index` on; from the first one, where that lies before it. */
+  /** Yields up to `count` items starting at `index`. A negative index beyond the start is clamped to the first item. */
   *#found(index: number, count: number): Generator<Found> {
-    // Also where one of them is no number.
+    // The negated comparison also catches NaN.
     if (!(count >= 1)) return;
     const found = this.#order.nth(index) ?? (index < 0 ? this.#order.nth(0) : undefined);
     if (found === undefined) return;
@@ -138,26 +155,32 @@ export class ListHandle<W, T extends Storable<T>, Item extends ItemLike<T>> {
     yield* first(this.#order.from(found.place), count - 1);
   }
 
-  /** Throws `ItemUnknown`. */
+  /** Returns the current position of an item. Throws `ItemUnknown` if the id is malformed. */
   #placeOf(id: string): string {
     return this.#order.placeOf(checkId(id));
   }
 
   // ---------------------------------------------------------------- writing
 
-  /** Adds a value at the end. */
+  /** Appends a value to the end of the list. Throws the same errors as a register's `set`. */
   push(value: T, options?: TtlOption): W {
     return this.#put(this.#end(), value, options);
   }
 
-  /** Adds a value, so that it is the item at `index`; behind the last one where there are fewer. As of `splice`, -1 is before the last one. */
+  /**
+   * Inserts a value so that it becomes the item at `index`. An index past the end appends. A negative index counts from
+   * the end, as in `Array.prototype.splice`: -1 inserts before the last item.
+   */
   insert(index: number, value: T, options?: TtlOption): W {
     return this.#put(this.#gapAt(index), value, options);
   }
 
   /**
-   * A new item, to be used as any type: `list.add().map().set('title', 'Tea')`. It is there once something is written to it. `after`: the id
-   * of the item that it comes behind; null: at the beginning; absent: at the end. Throws `ItemUnknown`.
+   * Returns a new item that can be used as any type: `list.add().map().set('title', 'Tea')`. The item appears in the
+   * list once something is written to it.
+   *
+   * `after` is the id of the item to insert after. Pass null to insert at the start, or omit it to append. Throws
+   * `ItemUnknown` if that id is malformed.
    */
   add({ after }: { readonly after?: string | null | undefined } = {}): Item {
     const { id, moves } = this.#new(
@@ -178,13 +201,13 @@ export class ListHandle<W, T extends Storable<T>, Item extends ItemLike<T>> {
 
   get #positions(): Positions {
     const { positions } = this.host;
-    if (positions === undefined) throw new HearsayError('StorageReadOnly', 'this list can only be read', {});
+    if (positions === undefined) throw new HearsayError('StorageReadOnly', 'This list is read-only.', {});
     return positions;
   }
 
-  // ---------------------------------------------------------------- where there is room
+  // ---------------------------------------------------------------- allocating positions
 
-  /** A place in that gap; `moves` make room for it. */
+  /** Allocates a position in `gap`. `moves` are the edits, if any, that make room for it. */
   #new(gap: Gap, except?: string): { readonly id: string; readonly moves: readonly Edit[] } {
     const id = this.#positions.between(...gap);
     const charsMax = Math.max(PLACE_CHARS_MIN, (PATH_BYTES_MAX - this.path.length) / 2);
@@ -202,12 +225,12 @@ export class ListHandle<W, T extends Storable<T>, Item extends ItemLike<T>> {
     return [this.#order.nth(-1)?.place ?? null, null];
   }
 
-  /** Where the next item is behind `place`, or, with `reverse`, before it. */
+  /** Returns the position of the next item after `place` (before it, with `reverse`), or null if there is none. */
   #next(place: string | null, reverse: boolean): string | null {
     return this.#order.from(place, reverse).next().value?.place ?? null;
   }
 
-  /** Before the item at `index`, once `except` has gone from the list. */
+  /** Returns the gap before the item at `index`, ignoring `except`. */
   #gapAt(index: number, except?: Found): Gap {
     let before: Found | undefined;
     if (index >= 1) before = this.#nthBut(index - 1, except) ?? this.#nthBut(-1, except);
@@ -215,7 +238,7 @@ export class ListHandle<W, T extends Storable<T>, Item extends ItemLike<T>> {
     return this.#gapBehind(before?.place ?? null);
   }
 
-  /** The item at `index` of the list without `except`. */
+  /** Returns the item at `index`, ignoring `except`. */
   #nthBut(index: number, except: Found | undefined): Found | undefined {
     const found = this.#order.nth(index);
     if (found === undefined || except === undefined) return found;
@@ -223,7 +246,10 @@ export class ListHandle<W, T extends Storable<T>, Item extends ItemLike<T>> {
     return found.place < except.place ? found : this.#order.nth(index + 1);
   }
 
-  /** Moves the items with long places around the one at `place` to shorter ones, except for `except`. `gap` is the one after that item. */
+  /**
+   * Moves the items with long positions around `place` to shorter positions, skipping `except`. The returned `gap`
+   * follows the item that was at `place`.
+   */
   #straighten(
     place: string,
     charsMax: number,
@@ -249,26 +275,32 @@ export class ListHandle<W, T extends Storable<T>, Item extends ItemLike<T>> {
     }
   }
 
-  // ---------------------------------------------------------------- changing what is there
+  // ---------------------------------------------------------------- changing existing items
 
-  /** Sets the item at `index` to another value. Throws `ItemUnknown`. */
+  /**
+   * Replaces the value of the item at `index`. The item keeps its id. A negative index counts from the end. Throws
+   * `ItemUnknown` if there is no such item.
+   */
   set(index: number, value: T, options?: TtlOption): W {
     return this.host.write([this.#valueAt(this.#known(index).id, value, options)]);
   }
 
-  /** Throws `ItemUnknown`. */
+  /** Returns the item at `index`. Throws `ItemUnknown` if there is none. */
   #known(index: number): Found {
     const found = this.#order.nth(index);
     if (found !== undefined) return found;
-    throw new HearsayError('ItemUnknown', `the list has no item ${index}`, { index });
+    throw new HearsayError('ItemUnknown', `The list has no item at index ${index}.`, { index });
   }
 
-  /** Removes `count` items from `index` on (from the end where it is negative), as seen here; what is written to one of them concurrently survives. */
+  /**
+   * Removes `count` items (default 1) starting at `index`. A negative index counts from the end. Concurrent writes to a
+   * removed item survive.
+   */
   delete(index: number, count = 1): W {
     return this.#removeAll(new Set(Array.from(this.#found(index, count), ({ id }) => id)));
   }
 
-  /** Removes the item with that id. */
+  /** Removes the item with this id. Does nothing if the item is not in the list. */
   remove(id: string): W {
     return this.#removeAll(new Set([id]));
   }
@@ -283,11 +315,14 @@ export class ListHandle<W, T extends Storable<T>, Item extends ItemLike<T>> {
     }
     let isAnyLeft = false;
     for (const { id } of this.#order.from(null)) if ((isAnyLeft = !ids.has(id))) break;
-    // The moves of deleted items would keep an empty list under its key.
+    // Otherwise the moves of deleted items would keep the key of an empty list alive.
     return this.host.write(edits.concat(ids.size > 0 && !isAnyLeft ? this.#unmoveAll() : this.#keepMoves(moved, ids)));
   }
 
-  /** Puts `moved` into the ring, and removes the moves of the deleted items that drop out. `deleted`: what the same write deletes. */
+  /**
+   * Adds `moved` to the ring, and removes the moves of the deleted items that drop out. `deleted` holds the ids that
+   * the same write deletes.
+   */
   #keepMoves(moved: readonly string[], deleted: ReadonlySet<string>): Edit[] {
     if (moved.length === 0) return [];
     const edits = moved.slice(DELETED_MOVES_MAX).flatMap((id) => this.#unmove(id));
@@ -311,7 +346,7 @@ export class ListHandle<W, T extends Storable<T>, Item extends ItemLike<T>> {
     return [this.#order.to, this.#order.at].flatMap((map) => removalsUnder(this.host, map));
   }
 
-  /** What says where the item was moved to is no more. */
+  /** Returns the edits that remove the record of an item's move. */
   #unmove(id: string): Edit[] {
     const places = this.#order.movesOf(id);
     if (places.length === 0) return [];
@@ -322,17 +357,24 @@ export class ListHandle<W, T extends Storable<T>, Item extends ItemLike<T>> {
     ];
   }
 
-  /** Moves the item at `from`, so that it is then the one at `to`. Throws `ItemUnknown`. */
+  /**
+   * Moves the item at index `from` so that it ends up at index `to`. Negative indexes count from the end. The item
+   * keeps its id and contents. If replicas move one item concurrently, the later move wins. Throws `ItemUnknown` if
+   * there is no item at `from`.
+   */
   move(from: number, to: number): W {
     const found = this.#known(from);
     return this.#moveInto(found.id, this.#gapAt(to, found));
   }
 
-  /** Moves the item with that id behind another one; null: to the beginning. Throws `ItemUnknown`. */
+  /**
+   * Moves the item `id` to just after the item `other`, or to the start if `other` is null. Throws `ItemUnknown` if
+   * `id` is not in the list or `other` is malformed.
+   */
   moveAfter(id: string, other: string | null): W {
     this.#placeOf(id);
-    // A place of what is not there would stay under the key for good.
-    if (!this.#order.has(id)) throw new HearsayError('ItemUnknown', `the list has no item with the id ${id}`, { id });
+    // A move of a missing item would stay under the key forever.
+    if (!this.#order.has(id)) throw new HearsayError('ItemUnknown', `The list has no item with id ${id}.`, { id });
     if (id === other) return this.host.write([]);
     return this.#moveInto(id, this.#gapBehind(other === null ? null : this.#placeOf(other)));
   }
@@ -342,7 +384,7 @@ export class ListHandle<W, T extends Storable<T>, Item extends ItemLike<T>> {
     return this.host.write([...moves, ...this.#movesTo(id, place)]);
   }
 
-  /** In this order the item is there at each moment, also for a member that gets them one by one. */
+  /** The order of these edits keeps the item visible throughout, even on a member that receives them one at a time. */
   #movesTo(id: string, place: string): Edit[] {
     const [, ...stale] = this.#unmove(id);
     return [
@@ -352,7 +394,7 @@ export class ListHandle<W, T extends Storable<T>, Item extends ItemLike<T>> {
     ];
   }
 
-  /** Removes every item seen here. Other fields of the map, and documents in it, stay. */
+  /** Removes every item that this replica has seen. Ordinary fields and documents in the same map are kept. */
   clear(): W {
     return removeFields(this.host, this.path, 'list');
   }
@@ -367,6 +409,6 @@ function* first<Each>(all: Iterable<Each>, count: number): Generator<Each> {
 }
 
 function checkId(id: string): string {
-  if (!isPosition(id)) throw new HearsayError('ItemUnknown', `no item of a list has the id ${id}`, { id });
+  if (!isPosition(id)) throw new HearsayError('ItemUnknown', `Invalid list item id: ${id}.`, { id });
   return id;
 }

@@ -15,7 +15,7 @@ export type MapKind = 'map' | 'list' | 'document';
 export const kindOfName = (field: string): MapKind =>
   isListField(field) ? 'list' : kindOfField(field) === null ? 'map' : 'document';
 
-/** The names of the fields where anything lives, after `after`. */
+/** Yields the names of the fields that hold data, starting after `after`. */
 function* fieldsOf<W>(host: Host<W>, map: Path, after?: string): Generator<string> {
   const endOf = (path: Path): number => endOfName(path, map.length);
   for (const field of groupsIn(host, map, endOf, { after }, (name) => fieldPrefix(map, name)))
@@ -25,7 +25,7 @@ function* fieldsOf<W>(host: Host<W>, map: Path, after?: string): Generator<strin
 /** Names that sort before each range of one kind: items, ordinary fields, moves and documents, and ordinary fields between those. */
 const SEEKS = [undefined, ITEM, `${ITEM}z`, '~asz', '~at', '~doc:', '~doc:\x7f', '~tnz', '~to'];
 
-/** The kinds that the map at `map` holds. */
+/** Returns the kinds that the map at `map` holds. */
 export function kindsIn<W>(host: Host<W>, map: Path): Set<MapKind> {
   const kinds = new Set<MapKind>();
   let found = '';
@@ -38,7 +38,9 @@ export function kindsIn<W>(host: Host<W>, map: Path): Set<MapKind> {
   return kinds;
 }
 
-/** Removes the fields of one kind. If there are others, this is one batch, with a batch's limits. */
+/**
+ * Removes the fields of one kind. If the map also holds other kinds, this is a single batch, and batch limits apply.
+ */
 export function removeFields<W>(host: Host<W>, map: Path, kind: MapKind): W {
   const kinds = kindsIn(host, map);
   if (kinds.size <= (kinds.has(kind) ? 1 : 0)) return removeUnder(host, map);

@@ -1,6 +1,6 @@
 /**
- * An ordered store of bytes in memory: what tests, the simulator and browsers live on, and what a disk keeps its pending
- * writes in. It takes the keys that a disk would take.
+ * An ordered in-memory store of bytes. Tests, the simulator and browsers run on it, and disk storage keeps its pending
+ * writes in it. It accepts the same keys as a disk.
  */
 import { SortedMap } from './sorted-map.ts';
 import { checkKey, type Key } from './store.ts';

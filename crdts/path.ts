@@ -1,14 +1,15 @@
 /**
- * Paths: where a value lives, as an order-preserving byte string.
+ * A path is the location of a value, encoded as an order-preserving byte string.
  *
  *     register "a"                       text(a) r
  *     element "x" of the set "tags"      text(tags) s value(x)
  *     tags of the map "user:1"           text(user:1) m text(tags) s value(x)
  *
- * The type is part of the name, so two types can never clash under one name, and a container is a range of paths: every
- * path that begins with its prefix. Parts end themselves (value.ts), so no part is the beginning of another.
+ * The type is part of the path, so two types never clash under one name. A container is the range of all paths that
+ * start with its prefix. Each part is self-terminating (value.ts), so no part is a prefix of another.
  *
- * Paths that begin with `SYSTEM` belong to the store itself (who stands behind an actor) and are no user's keys.
+ * Paths that start with `SYSTEM` hold the store's own data, such as which node an actor belongs to. They are not user
+ * keys.
  */
 import { fromByteString, Reader, refuseUnless, Writer } from './bytes.ts';
 import { overLimit } from './error.ts';
@@ -31,10 +32,13 @@ export type TypeName = keyof typeof TYPE_BYTES;
 
 const TYPES = Object.keys(TYPE_BYTES) as TypeName[];
 
-/** Longer paths are refused at the write: they would not fit the keys of every storage beside our own prefixes. */
+/**
+ * Writes to longer paths are rejected. With our key prefixes added, they would exceed the key limit of some storage
+ * backends.
+ */
 export const PATH_BYTES_MAX = 1024;
 
-/** The type that a byte of a path stands for. Throws `Malformed`. */
+/** Returns the type for a type byte. Throws `Malformed` if there is none. */
 export function typeNameOf(byte: number): TypeName {
   const type = TYPES.find((name) => TYPE_BYTES[name].charCodeAt(0) === byte);
   refuseUnless(type !== undefined, PATH);
@@ -44,14 +48,14 @@ export function typeNameOf(byte: number): TypeName {
 export const SYSTEM: Path = '\x01';
 
 const writer = new Writer();
-/** What is unreadable, in errors. */
+/** Names the input in `Malformed` errors. */
 const PATH = 'a path';
 
 const PLAIN = /^[\x02-\x7f]*$/;
 
 const textPart = (text: string): Path => {
   if (typeof text !== 'string') throw invalid(`a name of type ${typeof text}`);
-  // As `writeText` does for ASCII, which most keys are: '0' is the tag of a text.
+  // Fast path for ASCII, which most keys are. The result matches `writeText`: '0' is the text tag.
   if (PLAIN.test(text)) return `0${text}\0`;
   writeText(writer.reset(), text);
   return writer.finishString();
@@ -59,50 +63,57 @@ const textPart = (text: string): Path => {
 
 const checked = (path: Path): Path => {
   if (path.length <= PATH_BYTES_MAX) return path;
-  throw overLimit('PathTooLong', 'a path in bytes', PATH_BYTES_MAX, 'use shorter names');
+  throw overLimit('PathTooLong', 'Path size in bytes', PATH_BYTES_MAX, 'use shorter names');
 };
 
-/** The prefix of everything under a key, whatever its type. */
+/** Returns the prefix of everything under a key, of any type. */
 export const keyPrefix = (key: string): Path => fieldPrefix('', key);
 
-/** A key's or field's prefix, made the path of one type: a record for register, counter and flag, else a container. */
+/**
+ * Appends a type to the prefix of a key or field. The result is a record path for registers, counters and flags, and a
+ * container prefix otherwise.
+ */
 export const typed = (prefix: Path, type: TypeName): Path => checked(prefix + TYPE_BYTES[type]);
 
-/** The prefix of everything under a field of a map; where that is '', under a key. */
+/** Returns the prefix of everything under a map field. If `map` is '', `field` is a key. */
 export const fieldPrefix = (map: Path, field: string): Path => checked(map + textPart(field));
 
-/** The record of one element of a set. */
+/** Returns the record path of a set element. */
 export function elementPath(set: Path, element: Value): Path {
   writeValue(writer.reset(), element);
   return checked(set + writer.finishString());
 }
 
 /**
- * Sorts behind every path that begins with `prefix`, and before all others that do: no part, type or text of ours goes on
- * with 0xff. `prefix` may be a whole path.
+ * Returns the exclusive end of the range of paths that start with `prefix`, which may be a whole path. This works
+ * because no part, type or text continues with 0xff.
  */
 export const endOfPrefix = (prefix: Path): Path => `${prefix}\xff`;
 
-/** The prefix of all user keys that begin with `text`; with '' of all of them. */
+/** Returns the path prefix of all user keys that start with `text`. '' selects all keys. */
 export const keysPrefix = (text: string): Path => textPart(text).slice(0, -1);
 
-/** The range of all user keys that begin with `text`. */
+/** Returns the path range of all user keys that start with `text`. */
 export function keyRange(text: string): { start: Path; end: Path } {
   const start = keysPrefix(text);
   return { start, end: endOfPrefix(start) };
 }
 
-/** Where a name that begins at `at` ends: a text ends at its first zero, those inside it are escaped. */
+/**
+ * Returns the end of the name that starts at `at`. Text ends at its first zero, because zeros inside it are escaped.
+ */
 export const endOfName = (path: Path, at: number): number => path.indexOf('\0', at) + 1;
 
-/** The name that begins at `at`. */
+/** Returns the name that starts at `at`. */
 export function nameAt(path: Path, at: number): string {
   const text = path.slice(at + 1, path.indexOf('\0', at));
-  // As `textPart` writes what is ASCII, which most names are.
+  // Fast path for ASCII, as in `textPart`.
   return PLAIN.test(text) ? text : readText(new Reader(fromByteString(path), at));
 }
 
-/** The type of what holds the record, without reading the rest of its path. Throws `Malformed` where there is none. */
+/**
+ * Returns the type of the record at `path` without parsing the whole path. Throws `Malformed` if it has no valid type.
+ */
 export function typeOf(path: Path, at = endOfName(path, 0)): ParsedPath['type'] {
   const type = typeNameOf(path.charCodeAt(at));
   return type === 'map' ? typeOf(path, endOfName(path, at)) : type;
@@ -110,15 +121,15 @@ export function typeOf(path: Path, at = endOfName(path, 0)): ParsedPath['type'] 
 
 export interface ParsedPath {
   readonly key: string;
-  /** The fields on the way through maps, outermost first. */
+  /** The names of the enclosing map fields, outermost first. */
   readonly fields: readonly string[];
-  /** The type of what holds the record: a set for a set's element. */
+  /** The type that the record belongs to. For a set element, this is the set's type. */
   readonly type: Exclude<TypeName, 'map'>;
-  /** Only for a set's element. */
+  /** Present only for a set element. */
   readonly element?: Value;
 }
 
-/** The parts of a record's path. Throws `Malformed` for what is no record's path, system paths included. */
+/** Splits a record's path into its parts. Throws `Malformed` for any other string, including system paths. */
 export function parsePath(path: Path): ParsedPath {
   const reader = new Reader(fromByteString(path));
   const key = readText(reader);

@@ -1,50 +1,50 @@
 /**
- * Places in a list: names that sort as text in the order of the list, and between any two of which there is room for another.
+ * List positions: strings that sort in list order, with room for a new one between any two.
  *
- *     a1K3x9f2Qca1                 a segment: number a1, writer K3x9f2Qc, step a1
- *     a1K3x9f2Qca1a0Zp81mMbda0     a further one, by somebody else: behind it, and before whatever follows
- *     a1K3x9f2Qca1a0!a0            the same, by the same writer
+ *     a1K3x9f2Qca1                 one segment: number a1, writer K3x9f2Qc, step a1
+ *     a1K3x9f2Qca1a0Zp81mMbda0     a second segment by another writer: after the first item, before the next
+ *     a1K3x9f2Qca1a0!a0            a second segment by the same writer
  *
- * Whoever writes on behind his own last item takes the next step; behind another's, the next number. So what two people write at one
- * place, forwards or backwards, stays together, and taking turns at the end makes no name longer. Only who writes between two items
- * with no number between them adds a segment.
+ * A writer that inserts after its own last item takes the next step. After another writer's item, it takes the next
+ * number. So runs that two writers insert at the same point, forwards or backwards, do not interleave, and taking turns
+ * at the end adds no segments. Only an insert between two items with no free number between them adds a segment.
  *
- * Repeated inserts into one gap would add a segment at every change of direction. Two rules keep those names short:
+ * Repeated inserts into one gap would add a segment at every change of direction. Two rules keep those positions short:
  *
- * - A writer that inserts between its latest item and the one it wrote before starts a *sparse* run, whose steps are far apart. It then divides
- *   the unused steps. It predicts that the direction of two inserts ago repeats, and leaves more room on that side the longer this holds. So n
- *   inserts forwards, backwards or alternating use about log n bits, and n inserts on random sides about n bits. Steps belong to one writer,
- *   so its items still stay together.
+ * - A writer that inserts between its latest item and the one it wrote before starts a *sparse* run, whose steps are
+ *   far apart. It then divides the unused steps. It predicts that the direction of two inserts ago repeats, and leaves
+ *   more room on that side the longer this holds. So n inserts forwards, backwards or alternating use about log n bits,
+ *   and n inserts on random sides about n bits. Steps belong to one writer, so its items still stay together.
  * - From the third segment on, numbers are far apart too, so that several writers can divide a gap.
  *
- * Always true: two writers never make the same name, nor one writer twice.
+ * Invariant: no position is generated twice, by the same writer or by different ones.
  *
- * Related: Weidner, Kleppmann, *The Art of the Fugue* (2023), which has the proof for trees of this kind. The package position-strings
- * adds a segment at each change of turns, also at the end.
+ * Related: Weidner, Kleppmann, *The Art of the Fugue* (2023), which has the proof for trees of this kind. The package
+ * position-strings adds a segment whenever the writer changes, even at the end of the list.
  */
 
 const DIGITS = '0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz';
 const WRITER_CHARS = 8;
-/** In the place of a writer: that of the segment before. */
+/** Stands for the writer of the previous segment. */
 const SAME = '!';
-/** Of a number that is written with so many digits. */
+/** Maximum number of digits in a number. */
 const LENGTH_MAX = 8;
 /** Bounds the steps of a sparse run, and numbers that are spaced out. It fits in `LENGTH_MAX` digits. */
 const SPARSE_MAX = 2 ** 47;
 /** Distance between spaced-out numbers: it can be halved 32 times, and takes 7 characters. */
 const STRIDE = 2 ** 32;
-/** Names are dense up to this many segments, so that ordinary lists have the shortest ones. */
+/** Positions are dense up to this many segments, so that ordinary lists have the shortest ones. */
 const DENSE_SEGMENTS = 2;
 
 interface Segment {
   readonly number: number;
   readonly writer: string;
   readonly step: number;
-  /** Of this segment, with those before it. */
+  /** The position up to and including this segment. */
   readonly name: string;
 }
 
-/** The steps that one writer has taken beside each other. */
+/** The consecutive steps that one writer has taken under one number. */
 interface Run {
   first: number;
   last: number;
@@ -67,12 +67,12 @@ export class Positions {
   readonly #writer: string;
   readonly #runs = new Map<string, Run>();
 
-  /** `luck`: 8 bytes that no other writer has, nor this one in another run. */
+  /** `randomness` is 8 bytes that are unique to this writer and this run of its process. */
   constructor(randomness: Uint8Array) {
     this.#writer = Array.from(randomness.subarray(0, WRITER_CHARS), (byte) => DIGITS[byte % DIGITS.length]).join('');
   }
 
-  /** A new name between `left` and `right`, which are neighbours; null: the end of the list. */
+  /** Returns a new position between the neighbours `left` and `right`. Null stands for that end of the list. */
   between(left: string | null, right: string | null): string {
     const before = left === null ? [] : (segmentsOf(left) ?? []);
     const behind = right === null ? [] : (segmentsOf(right) ?? []);
@@ -83,12 +83,12 @@ export class Positions {
     const [a, b] = [before[shared], behind[shared]];
     const stem = before.slice(0, shared);
     const isWithinRun = a !== undefined && b !== undefined && isOneRun(a, b);
-    // Backwards: before all that I wrote there, also where there is something else before it, or some of it has gone.
+    // Inserting backwards: go before this writer's whole run, even if other items precede it or some of it was deleted.
     if (b !== undefined && behind.length === shared + 1 && !isWithinRun) {
       const run = this.#runOf(stem, b);
       if (run !== undefined) return this.#name(stem, b.number, this.#extend(run, -1));
     }
-    // `right` lies behind `left` and before whatever follows that.
+    // `right` is a descendant of `left`, or `left` is the start of the list.
     if (a === undefined) return this.#begin(stem, b === undefined ? 0 : b.number - stride(stem, b.number + SPARSE_MAX));
     const last = before.at(-1) as Segment;
     const stemOfLast = before.slice(0, -1);
@@ -104,7 +104,10 @@ export class Positions {
     return this.#begin(parent, 0, isTurn && parent.length >= DENSE_SEGMENTS);
   }
 
-  /** A name between `left` and `right` in the run of `neighbour`, if that is a sparse run of this writer with unused steps there. */
+  /**
+   * Returns a position between `left` and `right` in the run of `neighbour`, if that is a sparse run of this writer
+   * with unused steps there.
+   */
   #divide(neighbour: readonly Segment[], left: string | null, right: string | null): string | undefined {
     const stem = neighbour.slice(0, -1);
     const last = neighbour.at(-1);
@@ -169,28 +172,28 @@ const isOneRun = (a: Segment, b: Segment): boolean => a.number === b.number && a
 const isSame = (a: Segment | undefined, b: Segment | undefined): boolean =>
   a !== undefined && b !== undefined && isOneRun(a, b) && a.step === b.step;
 
-/** Whether a field is an item of a list, by its name. Asked of every item that is read over: nothing is made here. */
+/** Returns true if `name` is a well-formed position. This runs for every item scanned, so it allocates nothing. */
 export function isPosition(name: string): boolean {
   let at = 0;
   while (at < name.length) {
     const writer = at + 1 + digitsAt(name, at);
     const step = writer + (at > 0 && name[writer] === SAME ? SAME.length : WRITER_CHARS);
     const end = step + 1 + digitsAt(name, step);
-    // Also where one of them is no number.
+    // The negated comparison also catches NaN from an invalid number.
     if (!(end <= name.length)) return false;
     at = end;
   }
   return at > 0;
 }
 
-/** How many digits the number there has; NaN where none begins. */
+/** Returns the digit count of the number at `at`, or NaN if no number starts there. */
 function digitsAt(text: string, at: number): number {
   const code = text.charCodeAt(at);
   const length = code < 91 ? 91 - code : code - 96;
   return length >= 1 && length <= LENGTH_MAX ? length : Number.NaN;
 }
 
-/** null: that is no position. */
+/** Returns null if `name` is not a position. */
 function segmentsOf(name: string): Segment[] | null {
   const segments: Segment[] = [];
   for (let at = 0; at < name.length; ) {
@@ -208,8 +211,8 @@ function segmentsOf(name: string): Segment[] | null {
 }
 
 /**
- * A whole number as text that sorts like it: the first letter says the sign and how many digits follow. From a0, the 0, on upwards
- * a1 … az, b00 …; downwards Zz, Zy … Z0, Yzz ….
+ * Encodes an integer as text that sorts like it. The first letter gives the sign and the digit count. 0 is a0. Counting
+ * up gives a1 … az, b00 …, and counting down gives Zz, Zy … Z0, Yzz ….
  */
 function textOf(value: number): string {
   let rest = value < 0 ? -value - 1 : value;

@@ -1,23 +1,27 @@
 /**
- * A record, what one replica holds at one path, and the join: the one merge of this whole project.
+ * A record is what one replica holds at one path. This file defines records and the join, the only merge function in
+ * the project.
  *
- * An event at a path is { its dot, the dots it replaces, a payload or nothing }. A record is what events leave: the dots
- * not replaced by any event known here. A dot with a payload is *live*; one without is a *ghost*, the mark that a delete
- * leaves so that a round finds it. A ghost may carry a counter's mark (see types/counter.ts).
+ * An event at a path is { its dot, the dots it replaces, an optional payload }. A record holds the dots that no known
+ * event has replaced. A dot with a payload is *live*. A dot without one is a *tombstone* (kind 'ghost'), which a delete
+ * leaves so that an anti-entropy round can find it. A counter's reset tombstone also carries data (types/counter.ts).
  *
- * The join needs no history, only each side's *coverage* of the path (its clock and the record's residue):
+ * The join needs no history. It needs only each side's *coverage* of the path: its clock plus the record's causal
+ * context.
  *
  *     live, held by both                       keep
- *     live, held by one, the other covers it   it was removed there: drop
- *     live, held by one, not covered there     news: keep
- *     ghost, mine                              keep: its holder alone decides when to drop it, no join does
- *     ghost, yours                             add it if my *clock* lacks it (not my coverage: a residue that covers a
- *                                              ghost's dot does not mean that I hold the ghost, and others must find it)
+ *     live, held by one, the other covers it   drop: the other side removed it
+ *     live, held by one, not covered there     keep: it is new
+ *     tombstone, local                         keep: only its holder decides when to drop it, never a join
+ *     tombstone, remote                        add if the local *clock* lacks it
  *
- * On live dots it is commutative, associative and idempotent; test/crdts/record.test.ts holds it to that.
+ * The last rule uses the clock, not the coverage. A causal context can cover a tombstone that this replica does not
+ * hold, and other replicas must be able to find that tombstone here.
  *
- * Sources: Almeida, Shoker, Baquero, *Delta state replicated data types* (2018), §5 (the causal CRDTs);
- * Gonçalves et al., *DottedDB* (2017), for the server-wide clock in the place of a context per record.
+ * On live dots the join is commutative, associative and idempotent. test/crdts/record.test.ts checks this.
+ *
+ * Sources: Almeida, Shoker, Baquero, *Delta state replicated data types* (2018), §5 (the causal CRDTs); Gonçalves et
+ * al., *DottedDB* (2017), for a server-wide clock instead of a context per record.
  */
 import { type Reader, refuseUnless, type Writer } from './bytes.ts';
 import { Clock, type DotSet } from './clock.ts';
@@ -25,8 +29,8 @@ import { type Actor, NUMBERS_END } from './dot.ts';
 import type { Timestamp } from './timestamp.ts';
 
 /**
- * `omitted` exists on the wire only: the sender holds this dot live and knows that the receiver has had it. It keeps the
- * receiver's own copy and is never added.
+ * `ghost` is a tombstone. `omitted` occurs only on the wire: the sender holds the dot live and knows that the receiver
+ * has seen it. An omitted dot preserves the receiver's own copy and is never added.
  */
 export type EntryKind = 'live' | 'ghost' | 'omitted';
 
@@ -35,15 +39,15 @@ export interface Entry {
   readonly n: number;
   readonly time: Timestamp;
   readonly kind: EntryKind;
-  /** live: the payload, by type; ghost: empty, or a counter's mark. */
+  /** For a live dot, the type's payload. For a tombstone, empty or the data of a counter reset. */
   readonly body: Uint8Array;
-  /** Wall time in ms at which this dot's time to live ends; 0 = never. */
+  /** Wall clock time in ms at which this dot expires, or 0 for never. */
   readonly expires: number;
 }
 
 /**
- * Dots covered for one path and not (yet) in the clock: none, a small clock of its own, or the number of a shared
- * snapshot that came with the frame which brought the record (see `Engine.addResidue`).
+ * The dots that are covered for one path and not yet in the clock. It is null, a small inline clock, or the number of a
+ * snapshot shared by the records of one frame (see `Engine.receive`).
  */
 export type CausalContext = null | Clock | number;
 
@@ -54,24 +58,26 @@ export interface Row {
 
 export const EMPTY_ROW: Row = { entries: [], causalContext: null };
 export const NO_BYTES: Uint8Array = new Uint8Array(0);
-/** What is unreadable, in errors. */
+/** Names the input in `Malformed` errors. */
 const RECORD = 'a record';
 
-/** The names of these dots, each once. */
+/** Returns the names (actor + n) of these dots. */
 export const namesOf = (entries: readonly Entry[]): Set<string> => new Set(entries.map(({ actor, n }) => actor + n));
 
-/** In fewer dots, looking through them is faster than making names. */
+/** For fewer dots, a linear search is faster than building a set of names. */
 const NAMED_MIN = 32;
 
-/** Tells whether a dot is among these. To look through many of them for each of many others would cost the square of that. */
+/**
+ * Returns a membership test for these dots. It uses a set for many dots, so that the join does not take quadratic time.
+ */
 function finderIn(entries: readonly Entry[]): (dot: Entry) => boolean {
   const names = entries.length < NAMED_MIN ? null : namesOf(entries);
   return ({ actor, n }) => names?.has(actor + n) ?? entries.some((entry) => entry.n === n && entry.actor === actor);
 }
 
 /**
- * The join, seen from the replica that holds `mine`. `myCoverage` and `theirCoverage` are the coverage of this path on
- * either side; `myClock` is my clock alone. Returns `mine` itself when nothing changes.
+ * Joins two records, from the point of view of the replica that holds `mine`. `myCoverage` and `theirCoverage` are each
+ * side's coverage of the path. `myClock` is the local clock alone. Returns `mine` itself if nothing changes.
  */
 export function join(
   mine: readonly Entry[],
@@ -82,7 +88,7 @@ export function join(
 ): readonly Entry[] {
   const isNews = (dot: Entry): boolean =>
     dot.kind !== 'omitted' && !(dot.kind === 'ghost' ? myClock : myCoverage).has(dot.actor, dot.n);
-  // All that a new replica is sent.
+  // Fast path for nearly every record that a new replica receives.
   if (mine.length === 0 && theirs.length === 1 && isNews(theirs[0] as Entry)) return theirs;
   const isMine = finderIn(mine);
   const isTheirs = finderIn(theirs);
@@ -92,8 +98,8 @@ export function join(
 }
 
 /**
- * When the record as a whole expires, wall time in ms: the latest of its live dots, or 0 (never) when one of them has no
- * time to live. Infinity never occurs; a record without live dots has none.
+ * Returns the wall clock time in ms at which the whole record expires: the latest expiry of its live dots. Returns 0
+ * (never) if one of them has no time to live or if there are no live dots. Never returns Infinity.
  */
 export function expiryOf(entries: readonly Entry[]): number {
   let latest = 0;
@@ -113,11 +119,14 @@ export const isExpired = (entries: readonly Entry[], nowMs: number): boolean => 
 export const ofKind = (entries: readonly Entry[], kind: EntryKind): Entry[] =>
   entries.filter((entry) => entry.kind === kind);
 
-/** The live dots that count at `nowMs`: all of them, or none when the record has expired. */
+/** Returns all live dots, or none if the record has expired at `nowMs`. */
 export const liveEntries = (entries: readonly Entry[], nowMs: number): Entry[] =>
   isExpired(entries, nowMs) ? [] : ofKind(entries, 'live');
 
-/** `entries`, changed, or a new array. Most records have one dot, and the first `push` makes room for seventeen. */
+/**
+ * Appends `entry`, and returns `entries` or a new array. Most records have one dot, and a first `push` would allocate
+ * room for seventeen.
+ */
 export function pushed<Each>(entries: Each[], entry: Each): Each[] {
   if (entries.length === 0) return [entry];
   entries.push(entry);
@@ -135,7 +144,7 @@ function kindOf(flags: number): EntryKind {
   return kind;
 }
 
-/** The row as it is stored: its residue, then its dots. */
+/** Writes a row in its storage format: the causal context, then the dots. */
 export function writeRow(writer: Writer, row: Row): void {
   if (row.causalContext === null) {
     writer.byte(0);
@@ -156,7 +165,7 @@ export function writeRow(writer: Writer, row: Row): void {
   }
 }
 
-/** Reads a stored row; payloads are views of the reader's bytes. Throws `Malformed`. */
+/** Reads a stored row. Payloads are views of the reader's bytes. Throws `Malformed`. */
 export function readRow(reader: Reader): Row {
   const tag = reader.byte();
   refuseUnless(tag <= 2, RECORD);
@@ -174,7 +183,7 @@ export function readRow(reader: Reader): Row {
   return { entries, causalContext };
 }
 
-/** A record on its way to another replica, with the residue it has at the sender. */
+/** A record as sent to another replica, with the causal context that it has on the sender. */
 export interface SentRecord {
   readonly path: string;
   readonly entries: readonly Entry[];
@@ -182,8 +191,8 @@ export interface SentRecord {
 }
 
 /**
- * Records for the wire, compact: actors are named once per message, event numbers and timestamps are differences to the
- * dot before. A record of one dot costs about 10 bytes beside its path and payload.
+ * Writes records in the compact wire format. Each actor appears once per message. Event numbers and timestamps are
+ * deltas from the previous dot. A record with one dot takes about 10 bytes plus its path and payload.
  */
 export function writeRecords(writer: Writer, records: readonly SentRecord[]): void {
   const actors = new Map<Actor, number>();
@@ -200,7 +209,7 @@ export function writeRecords(writer: Writer, records: readonly SentRecord[]): vo
     if (causalContext !== null) causalContext.write(writer);
     for (const entry of entries) {
       const actor = actors.get(entry.actor) as number;
-      // One byte for the flags and the first few actors; most messages name no more.
+      // One byte holds the flags and the index of any of the first 16 actors. Most messages have no more.
       writer.varint(8 * actor + flagsOf(entry));
       writer.zigzag(entry.n - (lastN[actor] as number));
       lastN[actor] = entry.n;
@@ -213,7 +222,7 @@ export function writeRecords(writer: Writer, records: readonly SentRecord[]): vo
   }
 }
 
-/** Reads all records to the reader's end; payloads are copies, so that they do not keep the message alive. */
+/** Reads records up to the reader's end. Payloads are copied, so that they do not retain the message. */
 export function readRecords(reader: Reader, pathBytesMax: number): SentRecord[] {
   const actors: { readonly actor: Actor; lastN: number }[] = [];
   for (let left = reader.varint(); left > 0; left--) actors.push({ actor: reader.byteString(8) as Actor, lastN: 0 });

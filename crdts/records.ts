@@ -1,21 +1,22 @@
 /**
- * Records, the clock they add up to, and the dot index that makes sync cost the difference.
- * `Replica` (replica.ts) puts handles around it and works in memory alone. `Engine` (engine.ts) is what a durable node
- * adds: knowledge that comes in pieces, and a clock that outlives the process.
+ * The records of a replica, its clock, and the dot index that makes the cost of a sync proportional to the difference.
+ * `Replica` (replica.ts) wraps this class in handles and works in memory. `Engine` (engine.ts) extends it for a durable
+ * node, with partial knowledge and a persistent clock.
  *
- * Always kept together:
+ * Three maps always change together:
  *
- *     rows     path → row
- *     dots     dot → path: the dot index, one entry for each dot held, live or ghost; sync walks it
- *     ghosts   dot → null: those of them that are ghosts, to find those that may be dropped
+ *     rows         path → row
+ *     dots         dot → path: the dot index, with one entry per dot held, live or tombstone; sync walks it
+ *     tombstones   dot → null: the tombstones among them, to find those that may be dropped
  *
- * Always true: a dot is in the index iff it is in the row at that path; every dot held is in the clock; a dot in the clock
- * and not held was replaced, or was a ghost that this replica dropped (then its actor's floor is at least as high).
+ * Invariant: a dot is in the index if and only if it is in the row at that path. Every dot held is in the clock. A dot
+ * that is in the clock but not held was either replaced, or is a dropped tombstone at or below its actor's GC
+ * watermark.
  *
- * Work per operation depends on the record it touches, never on the number of records.
+ * The cost of an operation depends on the record that it touches, never on the number of records.
  *
- * Sources: Gonçalves et al., *DottedDB* (2017), §III (node clock, key log); Brown et al., *Big(ger) sets* (2016) for the
- * decomposition of containers into records.
+ * Sources: Gonçalves et al., *DottedDB* (2017), §III (node clock, key log); Brown et al., *Big(ger) sets* (2016) for
+ * the decomposition of containers into records.
  */
 import { Clock } from './clock.ts';
 import { readStored } from './corruption.ts';
@@ -30,11 +31,14 @@ import type { Timestamp } from './timestamp.ts';
 /** One operation at one path, as a CRDT type describes it. */
 export interface Edit {
   readonly path: Path;
-  /** What the operation does to the dots it sees, with `dot` as the name of its event; null: nothing, and no event. */
+  /**
+   * Decides what the operation does to the dots in `seen`. `dot` identifies the new event. Returns null to create no
+   * event.
+   */
   readonly decide: (seen: readonly Entry[], dot: Dot) => Decision | null;
-  /** What lies there, for who has just read it and writes nothing else before. */
+  /** The current row, if the caller has just read it and writes nothing else first. */
   readonly row?: Row;
-  /** Where it replaces certain dots and no others, their names (`namesOf`): for who decides elsewhere. */
+  /** If the edit replaces only specific dots, their names (`namesOf`). This lets another tab reproduce the edit. */
   readonly replaces?: ReadonlySet<string>;
 }
 
@@ -43,7 +47,7 @@ export interface Decision {
   readonly keep: readonly Entry[];
   readonly kind: 'live' | 'ghost';
   readonly body: Uint8Array;
-  /** Wall time in ms, 0 = never. */
+  /** Wall clock time in ms, or 0 for never. */
   readonly expires: number;
 }
 
@@ -51,33 +55,35 @@ export interface HeldDot extends Dot {
   readonly path: Path;
 }
 
-/** The dot index, by the keys of the dots (`keyOfDot`). A dot that is put is not there yet. */
+/** The dot index, keyed by `keyOfDot`. `put` requires that the dot is absent. */
 export interface DotPaths extends Pick<OrderedStore<Path>, 'get' | 'put' | 'delete'> {
   range(start: Key, end: Key): Iterable<readonly [Key, Path]>;
 }
 
 /**
- * A walk reads on through gaps of up to this many dots that it does not want: a range read costs about as much as
- * stepping over that many entries.
+ * A walk reads through gaps of up to this many unwanted dots. A new range read costs about as much as stepping over
+ * that many entries.
  */
 const WALK_GAP_MAX = 16;
 
-/** The first page is small, since many readers leave after a few rows; no page holds more memory than the last needs. */
+/** The first page is small, because many readers stop after a few rows. Page sizes then double up to the maximum. */
 const ROWS_PAGE_MIN = 8;
 const ROWS_PAGE_MAX = 256;
 
-/** Dead dots that are looked up at a time: the dots of one actor often share a page of the index. */
+/** Number of dead dots looked up at a time. The dots of one actor often share a page of the index. */
 const DEAD_DOTS_MAX = 256;
 
 export class Records {
-  /** The clock. Read it; only this class changes it. */
+  /** Read-only for callers. */
   readonly clock: Clock;
-  /** Per actor, up to where ghosts were dropped here or at whoever told us: as the clock of 1–n. */
+  /**
+   * The GC watermarks. For each actor, the dots 1–n among which tombstones may have been dropped, here or on a peer.
+   */
   readonly watermarks: Clock;
-  /** The actor of this run, once `begin` was called. Read it; `begin` sets it. */
+  /** The actor of this run, set by `begin`. Read-only for callers. */
   actor: Actor | null = null;
   readonly #rows: OrderedStore<Row>;
-  /** How many there were. */
+  /** Number of writes so far. */
   #writes = 0;
   readonly lists = new Lists();
   protected readonly dots: DotPaths;
@@ -97,7 +103,7 @@ export class Records {
     this.tombstoneDots = tombstones;
   }
 
-  /** Takes the actor that local events get from now on. It must be new: random, and never used before by anyone. */
+  /** Sets the actor for local events. It must be random and never used before by any replica. */
   begin(actor: Actor): void {
     if (this.clock.max(actor) !== 0) throw needsActor('ActorInUse');
     this.actor = actor;
@@ -110,9 +116,9 @@ export class Records {
   }
 
   /**
-   * The rows with `start` <= path < `end`, rows without dots included, in path order or backwards. Reads ahead in small
-   * pages, and whoever iterates may write meanwhile: of what was there when its page was read, it sees what is there now. `limit`: rows in
-   * the first page.
+   * Yields the rows with `start` <= path < `end`, including rows without dots, in path order or reversed. Reads ahead
+   * in small pages, of which the first has `limit` rows. The caller may write while iterating: it sees the current
+   * state of each row that existed when its page was read.
    */
   *rows(start: Path, end: Path, reverse = false, limit = ROWS_PAGE_MIN): Generator<readonly [Path, Row]> {
     for (; ; limit = Math.min(2 * limit, ROWS_PAGE_MAX)) {
@@ -127,8 +133,9 @@ export class Records {
   }
 
   /**
-   * The next dots held here among `remaining`, at most `limit`; takes what it has walked over out of `remaining`, so that
-   * calling it until that is empty is a walk in short reads, between which anything may happen.
+   * Returns up to `limit` held dots that are in `remaining`, and removes the range that it has covered from
+   * `remaining`. Call it until `remaining` is empty to walk the index in short reads. The store may change between
+   * calls.
    */
   walk(remaining: Clock, limit: number): HeldDot[] {
     const found: HeldDot[] = [];
@@ -153,31 +160,34 @@ export class Records {
     return found;
   }
 
-  /** The ghosts held here, in dot order, after the dot `after`; at most `limit`. */
+  /** Returns up to `limit` tombstones in dot order, starting after `after`. */
   tombstones(limit: number, after?: Dot): Dot[] {
     const start = after === undefined ? '' : keyOfDot(after.actor, after.n + 1);
     return Array.from(this.tombstoneDots.range(start, '\u0100', { limit }), ([key]) => dotOfKey(key));
   }
 
-  /** Where `dot` is held; null when it is not. */
+  /** Returns the path that holds a dot, or null if the dot is not held. */
   pathOf(actor: Actor, n: number): Path | null {
     return this.dots.get(keyOfDot(actor, n)) ?? null;
   }
 
   // ---------------------------------------------------------------- writing
 
-  /** Carries out one operation as a new event of this replica's actor; null when the operation decides that nothing happens. */
+  /**
+   * Applies an edit as a new event of this replica's actor, and returns its dot. Returns null if the edit changes
+   * nothing.
+   */
   apply(edit: Edit, time: Timestamp): Dot | null {
     const actor = this.actor;
     if (actor === null) throw needsActor('NoActor');
     const before = this.read(edit.path);
     const dot = { actor, n: this.clock.max(actor) + 1 };
-    // Somebody claimed events of this actor that it never had, up to the last number there is.
+    // A peer has falsely claimed events of this actor up to the last possible number.
     if (dot.n >= NUMBERS_END) throw needsActor('ActorInUse');
     const decision = readStored(edit.path, () => edit.decide(before.entries, dot));
     if (decision === null) return null;
     const { keep, kind, body, expires } = decision;
-    // A literal with all fields in their order: V8 builds `{ ...dot, … }` through slow transitions, microseconds each.
+    // List all fields in order. V8 builds `{ ...dot, … }` through slow transitions that take microseconds each.
     const entry = { actor, n: dot.n, time, kind, expires, body };
     this.write(edit.path, before, { entries: pushed([...keep], entry), causalContext: before.causalContext });
     this.learn(actor, dot.n, dot.n);
@@ -185,8 +195,8 @@ export class Records {
   }
 
   /**
-   * Joins records of a peer that has seen `told`, all of those in which it holds a dot that my clock lacks; then my clock
-   * contains `told`.
+   * Joins the records of a peer whose clock is `advertised`, and then adds that clock to the local one. `records` must
+   * include every record in which the peer holds a dot that the local clock lacks.
    */
   merge(records: readonly SentRecord[], advertised: Clock): void {
     for (const { path, entries } of records) {
@@ -199,8 +209,8 @@ export class Records {
   }
 
   /**
-   * What a peer says is no longer alive: of the dots in `scope`, all that it has seen, it still holds only `held`.
-   * Removes the other live dots of the scope. ⚑ scope: only inside it, and no ghosts.
+   * Removes the live dots of `scope` that are not in `held`. The peer has seen all of `scope` and still holds only
+   * `held`. ⚑ scope: never remove a dot outside the scope, or a tombstone.
    */
   removeDead(scope: Clock, held: Clock): void {
     const dead = scope.minus(held);
@@ -210,14 +220,14 @@ export class Records {
   }
 
   /**
-   * Drops a ghost and raises the floor of its actor; nothing where it is not held. Whether it may go is the caller's to know, who may have its
-   * record at hand.
+   * Drops a tombstone and raises its actor's GC watermark. Does nothing if the tombstone is not held. The caller must
+   * know that dropping it is safe, and may pass the path and row if it has them.
    */
   dropTombstone(actor: Actor, n: number, path = this.pathOf(actor, n) ?? '', before = this.read(path)): void {
     if (this.#remove(path, before, actor, n, 'ghost')) this.raiseWatermark(actor, n);
   }
 
-  /** Takes one dot out of its record; false where no such dot of that kind is held. */
+  /** Removes one dot from its record. Returns false if no such dot of that kind is held. */
   #remove(path: Path, before: Row, actor: Actor, n: number, kind: EntryKind): boolean {
     const entries = before.entries.filter((entry) => entry.n !== n || entry.actor !== actor || entry.kind !== kind);
     const isThere = entries.length < before.entries.length;
@@ -237,13 +247,14 @@ export class Records {
     this.clock.add(actor, from, to);
   }
 
-  /** The one place where a row, its dot index and its ghosts change, all together. */
+  /** The only method that changes a row. It updates the dot index and the tombstone index with it. */
   protected write(path: Path, before: Row, after: Row): void {
     this.#writes++;
     if (before.entries !== after.entries) this.lists.written(path, before.entries, after.entries);
     if (after.entries.length === 0 && after.causalContext === null) this.#rows.delete(path);
     else this.#rows.put(path, after);
-    // What stays, stays in its order, before what is new. If it did not, it would go, and be put there again.
+    // Kept entries normally precede new ones, in their old order. An entry out of order is just unindexed and indexed
+    // again.
     let kept = 0;
     for (const entry of before.entries) {
       if (after.entries[kept] === entry) {
@@ -264,13 +275,16 @@ export class Records {
   }
 }
 
-/** `NoActor`: there is none yet. `ActorInUse`: it has written before, here or elsewhere. */
-const needsActor = (code: string): HearsayError => new HearsayError(code, 'a new actor is needed');
+/** `NoActor`: no actor is set. `ActorInUse`: the actor has written before, here or elsewhere. */
+const needsActor = (code: string): HearsayError => new HearsayError(code, 'A new actor is needed.');
 
 export const keyOfDot = (actor: Actor, n: number): string => actor + keyOfNumber(n);
 export const dotOfKey = (key: string): Dot => ({ actor: key.slice(0, 8) as Actor, n: numberOfKey(key, 8) });
 
-/** A number as a key part: how many bytes, then the bytes, greatest first. Sorts like the number, ends itself. */
+/**
+ * Encodes a number as a key part: the byte count, then the bytes, big-endian. It sorts like the number and is
+ * self-terminating.
+ */
 export function keyOfNumber(n: number): string {
   let text = '';
   for (let rest = n; rest >= 1; rest = Math.floor(rest / 256)) text = String.fromCharCode(rest & 0xff) + text;

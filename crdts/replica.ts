@@ -1,14 +1,14 @@
 /**
- * A replica in memory, without network, disk or timers: hearsay's data model for use on its own. Two of them meet by
- * exchanging bytes, over whatever the app has:
+ * An in-memory replica without network, disk or timers, for using hearsay's data model on its own. Two replicas sync by
+ * exchanging bytes over any channel that the app provides:
  *
- *     const changes = a.changesSince(b.clock);   // what b lacks, and no more
- *     b.merge(changes);                          // b now has all that a had
+ *     const changes = a.changesSince(b.clock);   // only what b lacks
+ *     b.merge(changes);                          // b has everything that a had
  *
- * Merging is commutative, associative and idempotent; changes may be sent twice, late, or through a third replica.
+ * Merging is commutative, associative and idempotent. Changes may be sent twice, late, or through a third replica.
  *
- * What a durable node adds is in src/replica: streams instead of one message, pushes, members whose clocks let ghosts be
- * dropped. Here ghosts (about 20 bytes for each delete) stay until `forget` is told which clocks there are.
+ * Each delete leaves a tombstone of about 20 bytes, which stays until the app calls `forget`. A durable node
+ * (src/replica) adds streams, pushes, and a membership table with which it drops tombstones automatically.
  */
 import { fromByteString, Reader, refuseUnless, Writer } from './bytes.ts';
 import { checkRecord } from './check.ts';
@@ -24,13 +24,13 @@ import { SortedMap } from './sorted-map.ts';
 import { HybridTime } from './timestamp.ts';
 
 export interface ReplicaOptions {
-  /** New for every replica and every run: `actorFrom(crypto.getRandomValues(new Uint8Array(8)))`. */
+  /** Must be new for every replica and every run: `actorFrom(crypto.getRandomValues(new Uint8Array(8)))`. */
   readonly actor: Actor;
-  /** Wall time in ms, such as `Date.now`. */
+  /** Returns the wall clock time in ms, like `Date.now`. */
   readonly nowMs: () => number;
 }
 
-/** The first byte of changes; another format would have another. */
+/** The format version, which is the first byte of encoded changes. */
 const FORMAT = 1;
 
 export class Replica extends Handles<void> {
@@ -57,14 +57,17 @@ export class Replica extends Handles<void> {
     this.#time = time;
   }
 
-  /** The set of events seen: what another replica passes to `changesSince`. Encoded, to be sent. */
+  /** The encoded set of events that this replica has seen. Send it to another replica to pass to `changesSince`. */
   get clock(): Uint8Array {
     const writer = new Writer();
     this.#records.clock.write(writer);
     return writer.finish();
   }
 
-  /** What a replica with that clock lacks, as bytes for its `merge`. No clock: everything. Throws `Malformed`. */
+  /**
+   * Returns the changes that a replica with `clock` lacks, encoded for its `merge`. Without a clock, returns
+   * everything. Throws `Malformed` if the clock is invalid.
+   */
   changesSince(clock?: Uint8Array): Uint8Array {
     const mine = this.#records;
     const theirs = clock === undefined ? new Clock() : Clock.read(new Reader(clock));
@@ -76,7 +79,7 @@ export class Replica extends Handles<void> {
     mine.clock.write(writer);
     known.write(writer);
     mine.watermarks.write(writer);
-    // Ghosts that were dropped here cannot tell of their deletes: then what is still alive tells it instead.
+    // Dropped tombstones cannot convey their deletes, so send the list of dots still held instead.
     const isBelowWatermark = !mine.watermarks.intersect(missing).isEmpty;
     writer.byte(isBelowWatermark ? 1 : 0);
     if (isBelowWatermark) this.#heldIn(known).write(writer);
@@ -94,9 +97,11 @@ export class Replica extends Handles<void> {
   }
 
   /**
-   * Takes in changes from another replica's `changesSince`. Throws, and changes nothing, with `Malformed` for bytes that
-   * are none, and with `ChangesOutOfOrder` when they were made for a clock that this replica has not reached, or no
-   * longer fit what it has heard since from others: ask again, with the clock of now.
+   * Merges the result of another replica's `changesSince`. If it throws, nothing has changed.
+   *
+   * Throws `Malformed` if the bytes are not valid changes. Throws `ChangesOutOfOrder` if they were made for a clock
+   * that this replica has not reached, or have been outdated by changes merged since. In that case, request them again
+   * with the current clock.
    */
   merge(changes: Uint8Array): void {
     const mine = this.#records;
@@ -109,7 +114,7 @@ export class Replica extends Handles<void> {
     const records = readRecords(reader, PATH_BYTES_MAX);
     for (const record of records) checkRecord(record);
     if (!mine.clock.contains(known) || (held !== null && this.#isHeldOutside(advertised, known, records))) {
-      throw new HearsayError('ChangesOutOfOrder', 'ask again, with the clock of now');
+      throw new HearsayError('ChangesOutOfOrder', 'Changes are out of order. Retry with the current clock.');
     }
     for (const { entries } of records) for (const { time } of entries) this.#time.observe(time, this.host.nowMs());
     mine.merge(records, advertised);
@@ -117,7 +122,9 @@ export class Replica extends Handles<void> {
     mine.raiseWatermarks(watermarks);
   }
 
-  /** True when a dot held here, that the sender has seen, lies neither in the scope of what it lists nor in its records. */
+  /**
+   * Returns true if this replica holds a dot that the sender has seen, but that is in neither `scope` nor `records`.
+   */
   #isHeldOutside(advertised: Clock, scope: Clock, records: readonly SentRecord[]): boolean {
     const outside = advertised.intersect(this.#records.clock).minus(scope);
     for (const { entries } of records) for (const { actor, n } of entries) outside.remove(actor, n);
@@ -125,8 +132,9 @@ export class Replica extends Handles<void> {
   }
 
   /**
-   * Drops the ghosts of deletes that every replica knows of. `clocks`: the latest known clock of *every* replica there is.
-   * One that was left out, or comes back from a backup, still converges; it only costs more bytes then. Counters keep theirs.
+   * Drops the tombstones of deletes that every replica has seen. `clocks` should hold the latest known clock of *every*
+   * replica. A replica that was left out, or is restored from a backup, still converges, but its next sync is larger.
+   * Counters keep their reset tombstones.
    */
   forget(clocks: readonly Uint8Array[]): void {
     const mine = this.#records;

@@ -1,8 +1,9 @@
-/**
- * Binary search, once for all that is kept sorted here.
- */
+/** Binary search, shared by all sorted structures. */
 
-/** The least index below `count` at which `isReached`, `count` when there is none. Once reached, it must stay so. */
+/**
+ * Returns the first index below `count` for which `isReached` is true, or `count` if there is none. `isReached` must be
+ * monotonic.
+ */
 export function firstIndex(count: number, isReached: (index: number) => boolean): number {
   let low = 0;
   let high = count;

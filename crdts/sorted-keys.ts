@@ -1,23 +1,24 @@
 /**
- * Keys in their order, each once, in blocks of at most `BLOCK_KEYS_MAX`. One sorted array would move half a million pointers for an insert in the middle; a
- * tree would cost more code and more memory than it saves. A range starts with two binary searches (which block, where in it) and then walks.
+ * A sorted set of keys, stored in blocks of at most `BLOCK_KEYS_MAX`. A single sorted array would move half a million
+ * pointers for an insert in the middle. A tree would cost more code and memory than it saves. A range read does two
+ * binary searches, for the block and within it, and then iterates.
  *
- * Always true: the blocks in order, end to end, are the sorted keys; only the sole block may be empty.
- * Weakness: blocks that deletes have thinned out are not joined again; there are never more blocks than keys.
+ * Invariant: the concatenated blocks are the sorted keys. A block is empty only if it is the sole block.
+ * Known limit: blocks thinned out by deletes are not merged. There are never more blocks than keys.
  */
 import { firstIndex } from './search.ts';
 import type { Key } from './store.ts';
 
 /**
- * An insert moves at most this many keys (8 bytes each) and splits its block one time in half as many.
- * Smaller makes the list of blocks longer, larger makes the moves longer: 128 to 1,024 measure alike.
+ * An insert moves at most this many keys (8 bytes each). A block splits once per half as many inserts. Smaller blocks
+ * lengthen the block list, and larger ones lengthen the moves. Sizes from 128 to 1,024 perform alike.
  */
 const BLOCK_KEYS_MAX = 512;
 
 export class SortedKeys {
   readonly #blocks: Key[][] = [[]];
 
-  /** `key` is not there. */
+  /** `key` must be absent. */
   insert(key: Key): void {
     const blocks = this.#blocks;
     const at = this.#blockOf(key);
@@ -33,7 +34,7 @@ export class SortedKeys {
     if (block.length > BLOCK_KEYS_MAX) blocks.splice(at + 1, 0, block.splice(BLOCK_KEYS_MAX / 2));
   }
 
-  /** `key` is there. */
+  /** `key` must be present. */
   remove(key: Key): void {
     const at = this.#blockOf(key);
     const block = this.#blocks[at]!;
@@ -41,7 +42,7 @@ export class SortedKeys {
     if (block.length === 0 && this.#blocks.length > 1) this.#blocks.splice(at, 1);
   }
 
-  /** Those with `start` <= key < `end`, with `reverse` from the end backwards. */
+  /** Yields the keys with `start` <= key < `end`, in descending order if `reverse`. */
   *range(start: Key, end: Key, reverse: boolean): Generator<Key, void> {
     const step = reverse ? -1 : 1;
     let at = this.#blockOf(reverse ? end : start);
@@ -50,7 +51,7 @@ export class SortedKeys {
     for (;;) {
       const key = block[index];
       if (key === undefined) {
-        // Off this block at either side: go on at the near end of the next one.
+        // Past either end of this block: continue at the near end of the next one.
         const next = this.#blocks[(at += step)];
         if (next === undefined) return;
         block = next;
@@ -63,13 +64,15 @@ export class SortedKeys {
     }
   }
 
-  /** The last block whose first key is <= `key`, or the first block. */
+  /** Returns the index of the last block whose first key is <= `key`, or 0. */
   #blockOf(key: Key): number {
     const blocks = this.#blocks;
     return Math.max(0, firstIndex(blocks.length, (i) => blocks[i]![0]! > key) - 1);
   }
 }
 
-/** The first index whose key is >= `key`; the length if there is none. Asks the last key first: appending is common. */
+/**
+ * Returns the first index whose key is >= `key`, or the length. Checks the last key first, because appending is common.
+ */
 const lowerBound = (keys: readonly Key[], key: Key): number =>
   keys.length === 0 || keys.at(-1)! < key ? keys.length : firstIndex(keys.length, (i) => keys[i]! >= key);

@@ -1,9 +1,9 @@
 /**
- * A map whose keys are sorted: an ordered store in memory, for values of any kind.
+ * A sorted map: an ordered in-memory store for values of any type.
  *
- * A Map answers point reads; beside it the keys alone are kept sorted (sorted-keys.ts).
+ * A Map serves point reads. The keys are also kept in sorted order (sorted-keys.ts).
  *
- * Always true: the sorted keys are exactly those of the Map.
+ * Invariant: the sorted keys are exactly the keys of the Map.
  */
 import { SortedKeys } from './sorted-keys.ts';
 import type { Key, OrderedStore, RangeOptions } from './store.ts';
@@ -12,7 +12,7 @@ export class SortedMap<V> implements OrderedStore<V> {
   readonly #values = new Map<Key, V>();
   readonly #keys = new SortedKeys();
 
-  /** How many keys there are. */
+  /** The number of keys. */
   get size(): number {
     return this.#values.size;
   }

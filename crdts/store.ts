@@ -1,45 +1,53 @@
 /**
- * The ordered key-value store an engine lives on: the contract, and its in-memory implementation.
+ * The contract of the ordered key-value store that an engine runs on.
  *
- * The engine is synchronous, so reads are too, and they see every write made before them, durable or not.
- * When a write becomes durable is not this contract's business: src/storage adds `commit`.
+ * The engine is synchronous, so reads are too. They see every earlier write, durable or not. Durability is outside this
+ * contract: src/storage adds `commit`.
  *
- * Keys are *byte strings*: JavaScript strings whose every char code is 0–255, one char a byte. They compare with `<` in
- * byte order, are usable as Map keys, cannot be changed behind our back, and cost no conversion for ASCII keys.
+ * Keys are *byte strings*: JavaScript strings with one char (code 0–255) per byte. They compare in byte order with `<`,
+ * work as Map keys, are immutable, and need no conversion for ASCII.
  */
 
 import { HearsayError, overLimit } from './error.ts';
 
-/** A key: a string of char codes 0–255, at least one and at most `KEY_BYTES_MAX` of them. Order is byte order. */
+/** A string of 1 to `KEY_BYTES_MAX` char codes in 0–255. Keys sort in byte order. */
 export type Key = string;
 
-/** What LMDB takes on pages of 4 KiB is 1,978 bytes; a little less leaves an edge room for a prefix of its own. */
+/**
+ * LMDB accepts keys of 1,978 bytes with 4 KiB pages. A slightly lower limit leaves room for a storage backend's own
+ * prefix.
+ */
 export const KEY_BYTES_MAX = 1_900;
 
 /**
- * Throws `KeyTooLong` or `KeyEmpty` for a key that no store can hold; every `put` of bytes calls it first.
- * Char codes above 255 are a bug of the caller and not looked for: that would cost a pass over every key.
+ * Throws `KeyTooLong` or `KeyEmpty` for a key that no store can hold. Every `put` of bytes calls this first. Char codes
+ * above 255 are a bug in the caller. They are not checked, because that would cost a pass over every key.
  */
 export function checkKey(key: Key): void {
-  if (key.length > KEY_BYTES_MAX) throw overLimit('KeyTooLong', 'a key in bytes', KEY_BYTES_MAX, 'shorten it');
+  if (key.length > KEY_BYTES_MAX) throw overLimit('KeyTooLong', 'Key size in bytes', KEY_BYTES_MAX, 'shorten it');
   if (key.length === 0) throw new HearsayError('KeyEmpty', 'A key needs at least one byte.');
 }
 
-/** `V`: what is stored. Bytes, for what may be a disk; in memory alone it may be anything. */
+/** `V` is the value type: bytes for a store that may be on disk, any type for an in-memory store. */
 export interface OrderedStore<V = Uint8Array> {
-  /** True: `put` copies the value and does not take it over, so the caller may use its memory again. */
+  /** True if `put` copies the value, so that the caller may reuse its memory. */
   readonly isCopying?: boolean;
-  /** The value under `key`, or undefined (also for a key that no store can hold). The bytes are the caller's to read for as long as it likes, never to change. */
+  /**
+   * Returns the value under `key`, or undefined if the key is absent or invalid. The caller may keep the bytes, but
+   * must not modify them.
+   */
   get(key: Key): V | undefined;
-  /** Sets `key`; the store takes over `value`, which must not be changed afterwards. A store of bytes throws `KeyTooLong`, `KeyEmpty`. */
+  /**
+   * Sets `key`. The store takes ownership of `value`, which must not be modified afterwards. A store of bytes throws
+   * `KeyTooLong` or `KeyEmpty`.
+   */
   put(key: Key, value: V): void;
-  /** Removes `key`; a key that is not there is fine. */
+  /** Removes `key`. Does nothing if it is absent. */
   delete(key: Key): void;
   /**
-   * The entries with `start` <= key < `end`, in key order, or from the end backwards with `reverse`.
-   * The bounds need not be keys: '' is below every key, '\u0100' above every key.
-   * The store must not be written while the iteration is under way: collect first, then write.
-   * Leaving the loop early releases whatever the iteration held.
+   * Yields the entries with `start` <= key < `end`, in key order, or in descending order with `reverse`. The bounds
+   * need not be valid keys: '' sorts before every key, and '\u0100' after every key. Do not write to the store while
+   * iterating: collect first, then write. Leaving the loop early releases the iteration's resources.
    */
   range(start: Key, end: Key, options?: RangeOptions): Iterable<readonly [Key, V]>;
 }

@@ -1,9 +1,9 @@
 /**
- * A clock that lives in an ordered store: what changed since the last commit is written, not the whole.
+ * A clock that is persisted in an ordered store. Each commit writes only the entries that changed.
  *
- * Every run of every process leaves an actor behind for ever. Ten thousand of them in one value would be 110 kB to
- * rewrite with each commit; one key for each would cost 30 bytes instead of 11. So the entries that changed since the
- * last fold stand under keys of their own (few: the actors that are alive), all others in one packed value.
+ * Every run of every process leaves an actor behind forever. Ten thousand actors in one value would mean rewriting 110
+ * kB per commit. One key per actor would cost 30 bytes each instead of 11. So the few entries that changed since the
+ * last fold (the active actors) have their own keys, and all others are in one packed value.
  */
 import { Reader, type Writer } from './bytes.ts';
 import { Clock, writeActor } from './clock.ts';
@@ -11,7 +11,10 @@ import type { Actor } from './dot.ts';
 import type { OrderedStore } from './store.ts';
 import { endOfKeys } from './stored-map.ts';
 
-/** This many single entries, and a sixteenth of the clock, may stand beside the packed value before they are folded in. */
+/**
+ * Single entries are folded into the packed value when there are more than this many plus a sixteenth of the clock's
+ * actors.
+ */
 const SINGLE_ENTRIES_MAX = 64;
 
 export class StoredClock {
@@ -23,7 +26,10 @@ export class StoredClock {
   readonly #changed = new Set<Actor>();
   #isReplaced = false;
 
-  /** `space`: the key prefix this clock has for itself. What is stored there is added to `clock`, which is kept from now on. */
+  /**
+   * `space` is a key prefix reserved for this clock. Adds the stored dots to `clock`, and persists `clock` from then
+   * on.
+   */
   constructor(store: OrderedStore, space: string, clock: Clock) {
     this.clock = clock;
     this.#store = store;
@@ -49,7 +55,9 @@ export class StoredClock {
     for (const actor of more.actors()) this.#changed.add(actor);
   }
 
-  /** Makes it this clock instead, also where that is less: only for a replica that found events of its own lost. */
+  /**
+   * Replaces the clock, even with a smaller one. Only for a replica that has lost events or starts to hold more paths.
+   */
   replace(clock: Clock): void {
     this.clock.clear();
     this.clock.addAll(clock);

@@ -1,16 +1,19 @@
 /**
- * A part of a store of bytes, as an ordered store of its own: its keys have a common prefix, which nobody here sees, and
- * its values are what the bytes stand for.
+ * A typed view of one key range of a byte store. It adds and strips a common key prefix, and encodes and decodes the
+ * values.
  */
 import type { Key, OrderedStore, RangeOptions } from './store.ts';
 
 export interface ValueCodec<V> {
   encode(value: V): Uint8Array;
-  /** `key`: where the bytes stand. */
+  /** `key` is the key under which the bytes are stored. */
   decode(bytes: Uint8Array, key: Key): V;
 }
 
-/** Bytes of values that are kept of those read ahead; what is beyond them is read again, so that a batch over large ones needs no more. */
+/**
+ * Maximum bytes of values that `readAhead` keeps. Further values are read again, which bounds the memory of a batch
+ * over large values.
+ */
 const AHEAD_BYTES_MAX = 2 ** 24;
 
 interface Ahead<V> {
@@ -23,7 +26,10 @@ export class StoredMap<V> implements OrderedStore<V> {
   readonly #prefix: string;
   readonly #end: string;
   readonly #codec: ValueCodec<V>;
-  /** The key that was asked for last, and its whole: a write reads its record first, and to join and hash it costs most of a lookup. */
+  /**
+   * The last key used, and its prefixed form. A write reads its record first, and concatenating and hashing the key is
+   * most of a lookup's cost.
+   */
   #last: Key = '';
   #lastWhole: Key;
   #ahead = new Map<Key, Ahead<V>>();
@@ -57,9 +63,10 @@ export class StoredMap<V> implements OrderedStore<V> {
   }
 
   /**
-   * Looks these keys up, and throws now what `get` would throw. Until `forgetAhead`, the next `get` of each returns what was found
-   * here, so that looking first costs little; whoever writes there meanwhile has to `get` it before. With a key comes its value, where it is
-   * known. `check` is given what is found, and may throw.
+   * Reads these keys in advance, and throws immediately what `get` would throw. Until `forgetAhead`, the next `get` of
+   * each key returns the value read here, so the extra read costs little. A caller that writes one of the keys in the
+   * meantime must `get` it first. `wanted` pairs each key with its value, if already known. `check` is called with each
+   * value found, and may throw.
    */
   readAhead(wanted: readonly (readonly [Key, V | undefined])[], check: (key: Key, value: V) => void): void {
     let byteCount = 0;
@@ -99,9 +106,11 @@ export class StoredMap<V> implements OrderedStore<V> {
   }
 }
 
-/** The least byte string after all keys that begin with `prefix`, which must have a byte below 0xff. */
+/**
+ * Returns the smallest byte string after all keys that start with `prefix`. The prefix must contain a byte below 0xff.
+ */
 export function endOfKeys(prefix: string): string {
-  // A 0xff cannot be raised, and a shard's number may end in some.
+  // 0xff cannot be incremented, and a shard number may end in such bytes.
   const raisable = prefix.replace(/\xff+$/, '');
   return raisable.slice(0, -1) + String.fromCharCode(raisable.charCodeAt(raisable.length - 1) + 1);
 }

@@ -1,16 +1,18 @@
 /**
- * Hybrid logical time: a wall clock that does not follow small steps back and does not fall behind a timestamp it has seen.
+ * Hybrid logical time: a wall clock that ignores small backward steps and never falls behind a timestamp that it has
+ * seen.
  *
- * A timestamp is one integer: microseconds since 1970. Within the same millisecond the last three digits count events;
- * when more than 1,000 come, or the wall clock stands or steps back, it simply runs ahead, by one per event. That is the
- * paper's (l, c) in one number; it fits 2^52 until the year 2112.
+ * A timestamp is one integer: microseconds since 1970. Within a millisecond, the last three digits count events. If
+ * there are more than 1,000 events, or the wall clock stops or steps back, the timestamp runs ahead by one per event.
+ * This packs the paper's (l, c) into one number, which stays below 2^52 until the year 2112.
  *
- * Timestamps arbitrate between *concurrent* writes only. A later write replaces an earlier one by its dots, whatever the
- * timestamps say, so a wrong clock can lose an argument but never an event. A timestamp too far ahead does not drag ours
- * along: it is refused here, counted by the caller, and its event is kept all the same.
+ * Timestamps only decide between *concurrent* writes. A causally later write replaces an earlier one by its dots,
+ * regardless of timestamps. So a wrong wall clock can change the winner of a conflict, but never loses an event. A
+ * timestamp that is too far ahead does not advance ours: it is ignored here and counted by the caller, and its event is
+ * kept.
  *
- * The same bound holds for our own timestamps. If the wall clock jumps ahead and is then corrected, timestamps return to it;
- * otherwise this replica would win every conflict until the wall clock had caught up.
+ * The same bound holds for our own timestamps. If the wall clock jumps ahead and is then corrected, timestamps return
+ * to it. Otherwise this replica would win every conflict until the wall clock had caught up.
  *
  * Source: Kulkarni, Demirbas et al., *Logical physical clocks* (2014), §4; bounded as in §5.
  */
@@ -20,7 +22,7 @@ import { NUMBERS_END } from './dot.ts';
 /** Microseconds since 1970, 1 … 2^52 − 1. */
 export type Timestamp = number;
 
-/** A peer's clock may be ahead by this much before its timestamps are ignored. NTP keeps machines within a second. */
+/** A peer's wall clock may be this far ahead before its timestamps are ignored. NTP keeps machines within a second. */
 export const AHEAD_MAX_MS = 60_000;
 
 /** Timestamps further ahead than this return to the wall clock. More than `AHEAD_MAX_MS`, so that following a peer never triggers it. */
@@ -30,8 +32,8 @@ export class HybridTime {
   #last: Timestamp = 0;
 
   /**
-   * A timestamp greater than every one issued or observed, until 2112, unless those are more than `LEAD_MAX_MS` ahead of
-   * `wallMs`: milliseconds since 1970, however wrong.
+   * Returns a timestamp greater than all those issued or observed, unless they are more than `LEAD_MAX_MS` ahead of
+   * `wallMs`. `wallMs` is the wall clock in ms since 1970, and may be wrong. The guarantee holds until 2112.
    */
   next(wallMs: number): Timestamp {
     this.#dropLead(wallMs);
@@ -39,7 +41,9 @@ export class HybridTime {
     return this.#last;
   }
 
-  /** Takes note of a timestamp seen. False when it is more than `AHEAD_MAX_MS` ahead of `wallMs`: then it is ignored. */
+  /**
+   * Records a timestamp from a peer. Returns false and ignores it if it is more than `AHEAD_MAX_MS` ahead of `wallMs`.
+   */
   observe(timestamp: Timestamp, wallMs: number): boolean {
     if (timestamp > (wallMs + AHEAD_MAX_MS) * 1000) return false;
     this.#dropLead(wallMs);

@@ -1,23 +1,24 @@
 /**
- * The values users store, and their one encoding: canonical (equal values have equal bytes, everywhere) and
- * order-preserving (bytes compare like the values they stand for, type by type).
+ * The values that users can store, and their encoding. The encoding is canonical (equal values have equal bytes on
+ * every replica) and order-preserving (within a type, the bytes compare like the values).
  *
- * It serves three ends with one piece of code: payloads (so that fingerprints agree between replicas), the identity of a
- * set's elements, and the parts of a path. The layout follows FoundationDB's tuple layer.
+ * It is used for payloads (so that fingerprints agree between replicas), for the identity of set elements, and for the
+ * parts of a path. The layout follows FoundationDB's tuple layer.
  *
  *     null 01 · false 02 · true 03 · integers 0d–1b (14 ± number of bytes, big-endian, negatives complemented)
  *     other numbers 21 (IEEE 754, sign-adjusted) · bigint 22 (negative) 23 · Date 25
  *     text 30 … 00 · bytes 31 … 00 (inside, 00 is written 01 01, and 01 is 01 02) · array 40 … 00
  *     object 41 (text key, value)… 00, keys in the order of their UTF-16 units, as in RFC 8785
  *
- * No encoding is the beginning of another, so that a path can be made of them (FoundationDB's 00 ff for a 00 would make
- * "a" the beginning of "a\0"). Reading refuses what writing would not have written: two encodings of one value would be
- * two elements of a set.
+ * No encoding is a prefix of another, so encodings can be concatenated into a path. (FoundationDB escapes 00 as 00 ff,
+ * which would make "a" a prefix of "a\0".) The decoder rejects non-canonical input, because two encodings of one value
+ * would be two elements of a set.
  *
- * What is what: 1 and 1n differ; −0 is 0; NaN is one value, equal to itself; objects are equal whatever the order of
- * their keys; a field that is undefined is absent, as in JSON; `__proto__` is a key like any other. Refused with
- * `InvalidValue`: undefined, functions, symbols, lone surrogates (they have no UTF-8), invalid dates, objects with a
- * prototype of their own. Refused with `ValueTooDeep`: more than 32 levels, which a cycle has too.
+ * Equality: 1 and 1n differ. −0 equals 0. NaN equals itself. The order of an object's keys does not matter. An
+ * undefined field is omitted, as in JSON. `__proto__` is an ordinary key.
+ *
+ * Writes throw `InvalidValue` for undefined, functions, symbols, lone surrogates (which UTF-8 cannot encode), invalid
+ * dates and class instances. They throw `ValueTooDeep` for more than 32 levels of nesting, which includes any cycle.
  */
 import {
   copyEscaped,
@@ -43,26 +44,29 @@ export type Value =
   | { readonly [key: string]: Value | undefined };
 
 /**
- * What a `T` must be to be stored: a `Value`, or an interface of such. An interface needs this, because it has no index
- * signature. Functions are refused, also as a field, and so are classes with methods (`Map`, `Set`). One that has nothing but
- * data looks like what can be stored; writing it throws.
+ * The constraint on types that can be stored: a `Value`, or an interface whose fields can be stored. Interfaces need
+ * this type because they have no index signature. It rejects functions, also as fields, and classes with methods, such
+ * as `Map` and `Set`. A class with only data fields passes the type check, but writing an instance throws.
  *
  *     function keep<T extends Storable<T>>(store: Store, key: string, value: T) { store.register<T>(key).set(value); }
  */
 export type Storable<T> = Value | Fields<T>;
 
-/** Each field is held to the same, and so is each element. Every function has what `instanceof` asks for, no data has. */
+/**
+ * Applies the constraint to each field and element. Functions are excluded by `Symbol.hasInstance`, which they all have
+ * and data does not.
+ */
 type Fields<T> = object & { readonly [Symbol.hasInstance]?: never } & {
-  // An undefined field is left out; an undefined element is refused.
+  // An undefined field is omitted. An undefined element is rejected.
   readonly [K in keyof T]: Part<T[K]> | (T extends readonly unknown[] ? never : undefined);
 };
 
 type Part<T> = T extends Value ? T : T extends object ? Fields<T> : never;
 
-/** Larger values are refused: they belong into a file with its name in the store, or into parts. */
+/** Larger values are rejected. Split them, or keep them in a file and store its name. */
 export const VALUE_BYTES_MAX = 1024 * 1024;
 
-/** Levels of arrays and objects inside each other. Deeper values are a programming error, or an attack on the stack. */
+/** Maximum nesting of arrays and objects. A deeper value is a programming error or an attempt to overflow the stack. */
 export const DEPTH_MAX = 32;
 
 const NULL = 0x01;
@@ -82,18 +86,21 @@ export const END = 0x00;
 const scratch = new DataView(new ArrayBuffer(8));
 const scratchBytes = new Uint8Array(scratch.buffer);
 const SIGN = -(2n ** 63n);
-/** What is unreadable, in errors. */
+/** Names the input in `Malformed` errors. */
 const VALUE = 'a value';
 
 export const invalid = (what: string): HearsayError =>
-  new HearsayError('InvalidValue', `${what} cannot be stored: use JSON values, Uint8Array, Date or bigint`);
+  new HearsayError('InvalidValue', `Cannot store ${what}. Use JSON values, Uint8Array, Date or bigint.`);
 
-/** Throws `ValueTooLarge` when more than a value may have was written. */
+/** Throws `ValueTooLarge` if the writer holds more than `VALUE_BYTES_MAX`. */
 export function checkSize({ length }: Writer): void {
-  if (length > VALUE_BYTES_MAX) throw overLimit('ValueTooLarge', 'a value in bytes', VALUE_BYTES_MAX, 'split it');
+  if (length > VALUE_BYTES_MAX) throw overLimit('ValueTooLarge', 'Value size in bytes', VALUE_BYTES_MAX, 'split it');
 }
 
-/** Appends the canonical encoding of `value`. Throws `InvalidValue`, `ValueTooDeep`, and `ValueTooLarge` where it would not end. */
+/**
+ * Appends the canonical encoding of `value`. Throws `InvalidValue` or `ValueTooDeep`, and `ValueTooLarge` to stop
+ * runaway growth.
+ */
 export function writeValue(writer: Writer, value: Value, depth = 0): void {
   switch (typeof value) {
     case 'string':
@@ -122,8 +129,8 @@ function writeObject(writer: Writer, value: object | null, depth: number): void 
     writer.byte(DATE);
     return writeDouble(writer, value.getTime());
   }
-  if (depth >= DEPTH_MAX) throw overLimit('ValueTooDeep', 'the depth of a value', DEPTH_MAX, 'use a map');
-  // Also here: a few objects that contain each other many times are quickly more than any memory holds.
+  if (depth >= DEPTH_MAX) throw overLimit('ValueTooDeep', 'Value nesting depth', DEPTH_MAX, 'use a map');
+  // Check here too: a few objects that reference each other many times can expand beyond any memory.
   checkSize(writer);
   if (Array.isArray(value)) {
     writer.byte(ARRAY);
@@ -132,7 +139,7 @@ function writeObject(writer: Writer, value: object | null, depth: number): void 
   }
   const prototype: unknown = Object.getPrototypeOf(value);
   // Objects of another realm (a worker, a vm context) have another Object.prototype, but its prototype is null as well.
-  if (prototype !== null && Object.getPrototypeOf(prototype) !== null) throw invalid('an instance of a class');
+  if (prototype !== null && Object.getPrototypeOf(prototype) !== null) throw invalid('a class instance');
   writer.byte(OBJECT);
   const fields = value as Readonly<Record<string, Value | undefined>>;
   for (const key of Object.keys(fields).sort()) {
@@ -144,9 +151,9 @@ function writeObject(writer: Writer, value: object | null, depth: number): void 
   writer.byte(END);
 }
 
-/** A text's UTF-8, escaped, and an end. */
+/** Writes the text tag, the escaped UTF-8 and a terminator. */
 export function writeText(writer: Writer, text: string): void {
-  // Most texts are of ASCII, which is its own UTF-8: this is ten times as fast.
+  // Most text is ASCII, which needs no UTF-8 conversion. That path is ten times as fast.
   const isAscii = /^[\x02-\x7f]*$/.test(text);
   if (!isAscii && /\p{Surrogate}/u.test(text)) throw invalid('a lone surrogate');
   writer.byte(TEXT);
@@ -177,13 +184,13 @@ function writeBigint(writer: Writer, value: bigint): void {
   writeDigits(writer, (digits.length / 2).toString(16).padStart(8, '0') + digits, value < 0);
 }
 
-/** Two hexadecimal digits a byte, none for 0. */
+/** Returns the magnitude as two hexadecimal digits per byte, or '' for 0. */
 function digitsOf(value: number | bigint): string {
   const digits = value.toString(16).replace(/^-|^0$/, '');
   return digits.length % 2 === 0 ? digits : `0${digits}`;
 }
 
-/** Those of a negative number are complemented, so that greater magnitudes come first. */
+/** Complements the digits of a negative number, so that greater magnitudes sort first. */
 function writeDigits(writer: Writer, digits: string, isNegative: boolean): void {
   for (let i = 0; i < digits.length; i += 2)
     writer.byte(Number.parseInt(digits.slice(i, i + 2), 16) ^ (isNegative ? 0xff : 0));
@@ -194,15 +201,18 @@ function writeDouble(writer: Writer, value: number): void {
   writer.bytes(scratchBytes);
 }
 
-/** The bits of a double, such that as bytes they compare like numbers: negatives complemented, the others with the sign set. */
+/**
+ * Returns the bits of a double in a form that sorts like the number: negatives are complemented, and others get the
+ * sign bit set.
+ */
 function orderedBits(value: number): bigint {
-  // One NaN of the many there are, and no −0.
+  // Normalise all NaNs to one, and −0 to 0.
   scratch.setFloat64(0, Number.isNaN(value) ? Number.NaN : value + 0);
   const bits = scratch.getBigInt64(0);
   return bits < 0n ? ~bits : bits ^ SIGN;
 }
 
-/** Reads one value; throws `Malformed` on anything that `writeValue` does not write. */
+/** Reads one value. Throws `Malformed` on any input that `writeValue` would not write. */
 export function readValue(reader: Reader, depth = 0): Value {
   const tag = reader.byte();
   switch (tag) {
@@ -264,7 +274,7 @@ function readObject(reader: Reader, depth: number): Value {
     fields.push([key, readValue(reader, depth)]);
   }
   reader.byte();
-  // Not by assignment: that of `__proto__` would set the prototype instead of a field.
+  // Assigning to `__proto__` would set the prototype instead of a field.
   return Object.fromEntries(fields);
 }
 
@@ -274,7 +284,7 @@ export function readText(reader: Reader): string {
   return decodeUtf8(readEscaped(reader));
 }
 
-/** The bytes up to the end, unescaped: a view where nothing was escaped. */
+/** Reads and unescapes the bytes up to the terminator. Returns a view if nothing was escaped. */
 function readEscaped(reader: Reader): Uint8Array {
   const raw = reader.bytes(reader.find(END, reader.at) - reader.at);
   reader.byte();

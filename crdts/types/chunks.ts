@@ -1,12 +1,12 @@
 /**
- * Chunks: changes of a document that another library makes, as bytes. A record holds any number of them; adding one replaces none, and who
- * puts one in the place of several replaces exactly those that he has read.
+ * Chunks: the changes of a document from another library, as opaque bytes. A record holds any number of chunks. Adding
+ * one replaces none. A compaction replaces exactly the chunks that it has read.
  *
- *     A: add(x)                     ─┐ concurrent      both are there: x, and what B has made of y and z
+ *     A: add(x)                     ─┐ concurrent      both survive: x and yz
  *     B: replace(y and z, by yz)    ─┘
  *
- * To members that know nothing of documents such a record is a register with concurrent values, which they pass on unharmed.
- * Payload: that of a register whose value is bytes.
+ * A member that does not know about documents sees such a record as a register with concurrent values, and forwards it
+ * unchanged. The payload is that of a register whose value is a byte array.
  */
 import type { Edit } from '../records.ts';
 import type { Path } from '../path.ts';
@@ -16,7 +16,7 @@ import { encodeValue } from './register.ts';
 /** Throws `ValueTooLarge`. */
 export const addChunk = (path: Path, bytes: Uint8Array): Edit => replaceChunks(path, new Set(), encodeValue(bytes));
 
-/** `replaces`: the names of dots. `body`: the payload that comes into their place; absent: none does. */
+/** Replaces the dots named in `replaces` with the payload `body`. Without `body`, only removes them. */
 export const replaceChunks = (path: Path, replaces: ReadonlySet<string>, body?: Uint8Array): Edit => ({
   path,
   replaces,

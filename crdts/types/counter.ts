@@ -1,24 +1,26 @@
 /**
- * Counter: additions and subtractions from anywhere, exact, with an exact reset.
+ * Counter: exact additions and subtractions on any replica, with an exact reset.
  *
- * Each actor has a *chain*: one dot that it replaces with each addition, whose payload is the chain's running totals. A
- * reset replaces all it saw by a *mark*: a ghost that names the chains it saw, with their totals then. The value is the
- * totals of the chains less what marks name of them:
+ * Each actor has a *chain*: one dot, replaced with each addition, whose payload is the chain's running totals. A reset
+ * replaces all dots it has seen with a *reset tombstone* (a *mark* in identifiers), which lists those chains and their
+ * totals. The counter's value is the totals of the chains minus the totals that reset tombstones list for them:
  *
- *     A: +5        A's chain: 5
- *     B, having seen it: reset       mark { A's chain: 5 }
+ *     A: +5                          A's chain: 5
+ *     B, having seen it: reset       reset tombstone { A's chain: 5 }
  *     A, concurrently: +2            A's chain: 7          value everywhere: 7 − 5 = 2
  *
- * so that additions concurrent with a reset survive it, and nothing is ever subtracted twice: two concurrent resets that
- * saw the same 5 subtract it once, because a mark says "seen up to", not "minus".
+ * So additions concurrent with a reset survive it, and nothing is subtracted twice. Two concurrent resets that saw the
+ * same 5 subtract it once, because a reset tombstone means "seen up to", not "minus".
  *
- * A chain keeps what was added (plus) and subtracted (minus) apart, because "seen up to" needs totals that only grow; a
- * chain that appears twice (a restored copy beside later events) counts once, by its greatest totals. It is extended only
- * by the actor that began it. When a total would leave the safe integers, a further chain is begun beside it.
+ * "Seen up to" needs totals that only grow, so a chain keeps additions (plus) and subtractions (minus) apart. A chain
+ * that appears twice, such as a restored copy next to later events, counts once, with its greatest totals. Only the
+ * actor that started a chain extends it. When a total would exceed the safe integers, the actor starts another chain.
  *
- * A mark may be dropped only by a rule of its own (src/sync/reset-tombstones.ts): not before every actor it names was heard.
+ * A reset tombstone has its own GC rule (src/sync/reset-tombstones.ts): it stays until every actor that it lists has
+ * been heard from.
  *
- * Sources: Shapiro et al. (2011), §3.1 (PN-counter); the marks are ours, checked by the counter model (docs/internals/decisions/0004).
+ * Sources: Shapiro et al. (2011), §3.1 (PN-counter). Reset tombstones are our addition, checked by the counter model
+ * (docs/internals/decisions/0004).
  */
 import { Reader, refuseUnless, Writer } from '../bytes.ts';
 import type { Actor } from '../dot.ts';
@@ -27,13 +29,13 @@ import { HearsayError } from '../error.ts';
 import type { Path } from '../path.ts';
 import { type Entry, ofKind } from '../record.ts';
 
-/** What was added and subtracted in all. */
+/** The sum of all additions and the sum of all subtractions. */
 export interface Totals {
   readonly plus: number;
   readonly minus: number;
 }
 
-/** A chain: who began it, and the event number it began with (an actor begins a new one after each reset). */
+/** A chain is identified by its actor and its first event number. An actor starts a new chain after each reset. */
 export interface Chain extends Totals {
   readonly actor: Actor;
   readonly begin: number;
@@ -55,10 +57,10 @@ const readTotals = (reader: Reader): Totals & { begin: number } => ({
   minus: reader.varint(),
 });
 
-/** The chain of a live dot, as of that dot. */
+/** Returns the chain of a live dot, with its totals as of that dot. */
 export const chainOf = (entry: Entry): Chain => ({ actor: entry.actor, ...readTotals(new Reader(entry.body)) });
 
-/** The chains that a mark names, each with its totals as the reset saw them. Throws `Malformed`. */
+/** Returns the chains that a reset tombstone lists, with the totals that the reset saw. Throws `Malformed`. */
 export function readMark(body: Uint8Array): Chain[] {
   const reader = new Reader(body);
   const chains: Chain[] = [];
@@ -66,7 +68,7 @@ export function readMark(body: Uint8Array): Chain[] {
   return chains;
 }
 
-/** The same, each chain with the mark that names it alone. */
+/** Like `readMark`, but also returns for each chain the body of a reset tombstone that lists only that chain. */
 export function partsOfMark(body: Uint8Array): { chain: Chain; body: Uint8Array }[] {
   const reader = new Reader(body);
   const parts: { chain: Chain; body: Uint8Array }[] = [];
@@ -78,7 +80,7 @@ export function partsOfMark(body: Uint8Array): { chain: Chain; body: Uint8Array 
   return parts;
 }
 
-/** Each chain once, with its greatest totals. */
+/** Returns each chain once, with its greatest totals. */
 function greatest(chains: Iterable<Chain>): Map<string, Chain> {
   const byKey = new Map<string, Chain>();
   for (const chain of chains) {
@@ -93,7 +95,7 @@ const chainsOf = (entries: readonly Entry[]): Chain[] => ofKind(entries, 'live')
 
 const marksOf = (entries: readonly Entry[]): Chain[] => ofKind(entries, 'ghost').flatMap(({ body }) => readMark(body));
 
-/** The exact value; 0n for a counter that is not there. */
+/** Returns the exact value, or 0n if the counter does not exist. */
 export function counterValue(entries: readonly Entry[]): bigint {
   const seen = greatest(marksOf(entries));
   let value = 0n;
@@ -104,13 +106,15 @@ export function counterValue(entries: readonly Entry[]): bigint {
   return value;
 }
 
-/** True while an addition survives, even one of sum 0. */
+/** Returns true while any addition survives, even if the sum is 0. */
 export const isCounterPresent = (entries: readonly Entry[]): boolean => ofKind(entries, 'live').length > 0;
 
-/** Adds `amount`, a safe integer of either sign; throws `InvalidAmount` for anything else. */
+/** Adds `amount`, which may be negative. Throws `InvalidAmount` if it is not a safe integer. */
 export function addToCounter(path: Path, amount: number): Edit {
   if (!Number.isSafeInteger(amount)) {
-    throw new HearsayError('InvalidAmount', `a counter adds safe integers, not ${amount}`, { amount: String(amount) });
+    throw new HearsayError('InvalidAmount', `Amount must be a safe integer, not ${amount}.`, {
+      amount: String(amount),
+    });
   }
   return {
     path,
@@ -123,7 +127,7 @@ export function addToCounter(path: Path, amount: number): Edit {
       const fits = Number.isSafeInteger(extended.plus) && Number.isSafeInteger(extended.minus);
       writer.reset();
       writeTotals(fits ? extended : grown(fresh, amount));
-      // The only chain that its actor may extend is the newest: that ended those before it.
+      // An actor may extend only its newest chain. Starting that chain ended the earlier ones.
       const keep = fits ? seen.filter((entry) => entry !== own) : seen;
       return { keep, kind: 'live', body: writer.finish(), expires: 0 };
     },
@@ -136,7 +140,7 @@ const grown = (chain: Chain, amount: number): Chain => ({
   minus: chain.minus + Math.max(0, -amount),
 });
 
-/** Sets the counter to 0 as seen here; concurrent additions survive. Nothing where no addition is known. */
+/** Cancels the additions seen here. Concurrent additions survive. Creates no event if no addition is known. */
 export const resetCounter = (path: Path): Edit => ({
   path,
   decide(seen, dot) {
@@ -151,9 +155,10 @@ export const resetCounter = (path: Path): Edit => ({
 });
 
 /**
- * What a mark has to name: a mark bears only on additions that extend a chain beyond what the reset saw. My own chains
- * end here and now, and an actor that began a newer chain had seen its older one end; who knows the newer one covers the
- * last dot of the older. Without this, marks would name every chain of every reset that they merged.
+ * Returns the chains that a reset tombstone must list: those that may still grow beyond what the reset saw. This
+ * actor's own chains end with the reset. An actor that started a newer chain had seen its older one end, so any replica
+ * that knows the newer chain covers the last dot of the older one. Without this filter, a tombstone would list every
+ * chain of every reset that it merged.
  */
 function chainsThatMayGrow(chains: readonly Chain[], self: Actor): Iterable<Chain> {
   const newest = new Map<Actor, Chain>();
@@ -163,7 +168,7 @@ function chainsThatMayGrow(chains: readonly Chain[], self: Actor): Iterable<Chai
   return newest.values();
 }
 
-/** Throws `Malformed` where a counter's dot has a payload that is none. For dots that come from a peer. */
+/** Validates a counter's dot received from a peer. Throws `Malformed` if its payload is invalid. */
 export function checkCounterEntry({ kind, body, expires }: Entry): void {
   const reader = new Reader(body);
   if (kind === 'ghost') return void readMark(body);
@@ -171,5 +176,5 @@ export function checkCounterEntry({ kind, body, expires }: Entry): void {
   refuseUnless(reader.done && expires === 0, 'a counter');
 }
 
-/** The event number that a live dot's chain began with. */
+/** Returns the first event number of a live dot's chain. */
 export const chainBegin = (entry: Entry): number => chainOf(entry).begin;

@@ -1,14 +1,16 @@
 /**
- * Register: one value; the last writer wins, and what concurrent writers wrote is kept until somebody writes again.
+ * Register: one value. The last writer wins, and concurrently written values are kept until the next write.
  *
- *     A: set("tea")  ─┐ concurrent      value(): the greater timestamp's, say "coffee"
+ *     A: set("tea")  ─┐ concurrent      get(): the value with the greater timestamp, say "coffee"
  *     B: set("coffee")┘                 conflicts(): ["coffee", "tea"]
- *     C, having seen both: set("mate")  value(): "mate", conflicts(): ["mate"], whatever C's wall clock says
+ *     C, having seen both: set("mate")  get(): "mate", conflicts(): ["mate"], regardless of C's wall clock
  *
- * A write replaces every dot it saw, so timestamps decide between concurrent writes alone; ties go to the greater dot.
- * Payload: the value's canonical encoding. Removing is a ghost; a concurrent write survives it.
+ * A write replaces every dot that it has seen, so timestamps only decide between concurrent writes. The greater dot
+ * wins a tie. The payload is the value's canonical encoding. A delete leaves a tombstone, and a concurrent write
+ * survives it.
  *
- * Source: Shapiro et al., *A comprehensive study of convergent and commutative replicated data types* (2011), §3.2 (MV- and LWW-register).
+ * Source: Shapiro et al., *A comprehensive study of convergent and commutative replicated data types* (2011), §3.2 (MV-
+ * and LWW-register).
  */
 import { Reader, refuseUnless, Writer } from '../bytes.ts';
 import type { Edit } from '../records.ts';
@@ -18,14 +20,14 @@ import { checkSize, readValue, type Value, writeValue } from '../value.ts';
 
 const writer = new Writer();
 
-/** The payload of a value. Throws `InvalidValue`, `ValueTooDeep`, `ValueTooLarge`. */
+/** Encodes a value as a payload. Throws `InvalidValue`, `ValueTooDeep` or `ValueTooLarge`. */
 export function encodeValue(value: Value): Uint8Array {
   writeValue(writer.reset(), value);
   checkSize(writer);
   return writer.finish();
 }
 
-/** The value of a payload. Throws `Malformed`. */
+/** Decodes a payload. Throws `Malformed`. */
 export function decodeValue(payload: Uint8Array): Value {
   const reader = new Reader(payload);
   const value = readValue(reader);
@@ -33,11 +35,14 @@ export function decodeValue(payload: Uint8Array): Value {
   return value;
 }
 
-/** The greater timestamp first, then the greater dot. */
+/** Sorts by descending timestamp, then by descending dot. */
 export const byPrecedence = (a: Entry, b: Entry): number =>
   b.time - a.time || b.n - a.n || (b.actor > a.actor ? 1 : -1);
 
-/** Every concurrent value, the winner first, or the first `limit`; one when there is no conflict, none when there is no value. */
+/**
+ * Returns up to `limit` concurrent values, the winner first. There is one if there is no conflict, and none if the
+ * register is empty.
+ */
 export const registerConflicts = (entries: readonly Entry[], nowMs: number, limit?: number): Value[] =>
   liveEntries(entries, nowMs)
     .toSorted(byPrecedence)
@@ -47,17 +52,17 @@ export const registerConflicts = (entries: readonly Entry[], nowMs: number, limi
 export const registerValue = (entries: readonly Entry[], nowMs: number): Value | undefined =>
   registerConflicts(entries, nowMs, 1)[0];
 
-/** `expires`: wall time in ms at which the value ends, 0 = never. */
+/** `expires` is the wall clock time in ms at which the value expires, or 0 for never. */
 export const setRegister = (path: Path, value: Value, expires: number): Edit =>
   overwrite(path, encodeValue(value), expires);
 
-/** The write of every type that has no rule of its own: a live dot in the place of all dots seen. */
+/** The default write, for types without their own rule: replaces all dots seen with one live dot. */
 export const overwrite = (path: Path, body: Uint8Array, expires: number): Edit => ({
   path,
   decide: () => ({ keep: [], kind: 'live', body, expires }),
 });
 
-/** The delete of every such type: a ghost in the place of all dots seen; nothing where nothing lives. */
+/** The default delete: replaces all dots seen with a tombstone. Creates no event if there is no live dot. */
 export const removeRecord = (path: Path): Edit => ({
   path,
   decide: (seen) => (ofKind(seen, 'live').length > 0 ? { keep: [], kind: 'ghost', body: NO_BYTES, expires: 0 } : null),
