@@ -1,8 +1,9 @@
 /**
- * Lists (list.ts) and documents (document-log.ts) are stored as fields of a map, and one map may hold both beside ordinary fields. This file tells
- * the three kinds apart, so that each can be named and removed without the others.
+ * Lists (list.ts) and documents (document-log.ts) are stored as fields of a map, and one map may hold both next to
+ * ordinary fields. This file distinguishes the three kinds, so that each can be reported and removed on its own.
  *
- * The fields of a list and of documents lie in a few ranges of names. Each range is skipped with one seek, whatever its size.
+ * The fields of a list and of documents lie in a few ranges of names. Each range is skipped with one seek, regardless
+ * of its size.
  */
 import { kindOfField } from './chunk-path.ts';
 import { groupsIn, type Host, removalsUnder, removeUnder } from './host.ts';
@@ -22,7 +23,10 @@ function* fieldsOf<W>(host: Host<W>, map: Path, after?: string): Generator<strin
     yield nameAt(field, map.length);
 }
 
-/** Names that sort before each range of one kind: items, ordinary fields, moves and documents, and ordinary fields between those. */
+/**
+ * Names that sort before each range of one kind: items, ordinary fields, moves and documents, and the ordinary fields
+ * between those.
+ */
 const SEEKS = [undefined, ITEM, `${ITEM}z`, '~asz', '~at', '~doc:', '~doc:\x7f', '~tnz', '~to'];
 
 /** Returns the kinds that the map at `map` holds. */

@@ -25,7 +25,10 @@ export type Timestamp = number;
 /** A peer's wall clock may be this far ahead before its timestamps are ignored. NTP keeps machines within a second. */
 export const AHEAD_MAX_MS = 60_000;
 
-/** Timestamps further ahead than this return to the wall clock. More than `AHEAD_MAX_MS`, so that following a peer never triggers it. */
+/**
+ * Timestamps further ahead than this return to the wall clock. It exceeds `AHEAD_MAX_MS`, so that following a peer
+ * never triggers it.
+ */
 export const LEAD_MAX_MS = 2 * AHEAD_MAX_MS;
 
 export class HybridTime {
