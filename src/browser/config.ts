@@ -1,4 +1,4 @@
-/** The options of `open` in a page, checked once. What a page cannot do is refused by name. */
+/** Validates the options of `open` in a browser. An option that a browser cannot support is rejected by name. */
 import { HearsayError } from '../../crdts/error.ts';
 import { checkHeld } from '../cluster/grants.ts';
 import { check, hasMethods } from '../node/checks.ts';
@@ -7,18 +7,18 @@ import type { Token } from '../auth/token.ts';
 
 const DEFAULT_NAME = 'hearsay';
 
-/** What each would need that no page has. */
+/** The unsupported options, each with its reason. */
 const IMPOSSIBLE = {
-  dir: 'a page has no directories: its store is kept by the browser, under its name',
-  listen: 'nobody can connect to a page: it joins nodes',
-  key: 'the cluster key makes whoever has it a member: a page proves a token',
-  discovery: 'a page cannot look around on the network: it joins nodes by their URLs',
-  swarm: 'a page has WebSockets alone: it joins nodes by their URLs',
-  addresses: 'nobody can connect to a page',
-  rejoin: 'only a member can be removed from its cluster, and a page is none',
+  dir: 'The browser keeps the store under its name.',
+  listen: 'Pages cannot accept connections. Use join.',
+  key: 'The cluster key is for members. Use a token.',
+  discovery: 'Use join with node URLs.',
+  swarm: 'Pages have only WebSockets. Use join with node URLs.',
+  addresses: 'Pages cannot accept connections.',
+  rejoin: 'It applies only to members.',
 } as const satisfies { readonly [Name in keyof OpenOptions]?: string };
 
-/** `token`: that of the options, read. Throws `InvalidOption`, `NotInBrowser`, `NotPermitted`. */
+/** `token` is the parsed `options.token`. Throws `InvalidOption`, `NotInBrowser` or `NotPermitted`. */
 export function checkOptions(options: OpenOptions, token: Token | null): Config {
   checkOptionNames(options);
   for (const [option, why] of Object.entries(IMPOSSIBLE)) {
@@ -26,11 +26,11 @@ export function checkOptions(options: OpenOptions, token: Token | null): Config 
   }
   const { storage, durability = 'strict', name = DEFAULT_NAME, role = 'leaf' } = options;
   if (role === 'member') {
-    throw notInBrowser("the role 'member'", 'others would wait for a member whose tab is closed: leave it out');
+    throw notInBrowser("the role 'member'", 'Other nodes would wait for a closed tab. Omit the option.');
   }
   check('role', role, role === 'leaf', "'leaf'");
   const isStorage = storage === undefined || storage === 'memory' || hasMethods(storage, ['get', 'commit', 'close']);
-  check('storage', storage, isStorage, "left out, 'memory', or an object that is a Storage");
+  check('storage', storage, isStorage, "omitted, 'memory' or a Storage object");
   check('durability', durability, durability === 'strict' || durability === 'relaxed', "'strict' or 'relaxed'");
   const shared = checkShared(options, role);
   checkHeld(token?.claims, shared.interests ?? []);
@@ -50,7 +50,7 @@ export function checkOptions(options: OpenOptions, token: Token | null): Config 
   };
 }
 
-/** `what`: that was asked for. */
+/** `what` names the requested feature. `why` is one or more complete sentences. */
 export function notInBrowser(what: string, why: string): HearsayError {
-  return new HearsayError('NotInBrowser', `${what} is not to be had in a page: ${why}`, { what });
+  return new HearsayError('NotInBrowser', `Not available in a browser: ${what}. ${why}`, { what });
 }

@@ -1,35 +1,39 @@
 /**
- * Which tab leads. Where the browser has Web Locks, the one that holds the lock of this store; it passes on by itself when a tab is
- * closed or has crashed. Pages that came by http from another machine have no locks: there a tab leads when nobody answers that he
- * does.
+ * Elects the leader tab. With Web Locks, the leader is the tab that holds the store's lock. The browser passes the lock
+ * on when a tab closes or crashes. Pages served over plain HTTP from another machine have no Web Locks. There, a tab
+ * becomes leader if no other tab answers as leader.
  *
- *     following ──the lock is free, or the leader is silent──▶ leading ──it yields, or was robbed──▶ following
+ *     follower ──lock is free, or leader is silent──▶ leader ──yields, or lock is stolen──▶ follower
  *
- * A tab that is frozen keeps its lock, and its place among those who wait for it. So it gives up both before, and comes back to wait.
+ * A frozen tab would keep its lock and its place in the lock queue. So a tab gives up both before it freezes, and
+ * queues again when it resumes.
  *
- * Two tabs may both believe that they lead, for a moment. That does no harm: the database has one owner (indexeddb-frames.ts), the one
- * who took it last; the other finds out with his next commit, and follows.
+ * Two tabs may briefly both believe that they lead. This is safe, because the database has one owner
+ * (indexeddb-frames.ts): the tab that took it last. The other tab finds out at its next commit and becomes a follower.
  */
 import { soon } from '../system/timers.ts';
 
-/** ms without an answer after which a leader is taken for gone. With locks only one that hangs is silent: it gets longer. */
+/**
+ * Time without an answer after which the leader is considered gone. It is longer with locks, where only a hung leader
+ * is silent.
+ */
 const SILENCE_MS = { locks: 5_000, none: 1_200 } as const;
-/** Between two questions to the leader, while this tab is seen. A hidden one can wait until it is shown. */
+/** Interval between checks on the leader while this tab is visible. A hidden tab can wait until it is shown. */
 const LOOK_MS = 400;
-/** ms for the leader to answer a tab that begins. */
+/** How long a starting tab waits for a leader to answer. */
 const FIRST_ANSWER_MS = 250;
 
 export interface ElectionParts {
   readonly name: string;
-  /** Asks who leads; `heard` is to be called with the answer. */
+  /** Asks which tab leads. The caller must call `heard` when the answer arrives. */
   readonly ask: () => void;
-  /** Somebody waits for what the leader is to do. */
+  /** Returns true if this tab is waiting for the leader to do something. */
   readonly isWaiting: () => boolean;
-  /** This tab leads from now on. */
+  /** Called when this tab becomes the leader. */
   readonly lead: () => void;
-  /** Another one does. Resolves once that one may have the store. */
+  /** Called when this tab becomes a follower. Resolves once the other tab may take the store. */
   readonly follow: () => Promise<void>;
-  /** The browser refuses locks to this page. `end` is to follow. */
+  /** Called when the browser denies Web Locks to this page. The caller must then call `end`. */
   readonly denied: (error: unknown) => void;
 }
 
@@ -38,14 +42,14 @@ export class Election {
   readonly #locks: LockManager | undefined = globalThis.navigator?.locks;
   #release: (() => void) | undefined;
   #isLeading = false;
-  /** It waits for its turn, and has nothing else to do for it. */
+  /** True if this tab has finished becoming a follower and is only waiting for its turn. */
   #isWaiting = false;
   #isOver = false;
   #heardMs = 0;
   #lookedMs = 0;
   #looks: ReturnType<typeof setInterval> | undefined;
   #firstAnswer: (() => void) | undefined;
-  /** Ends the waiting for the lock. */
+  /** Aborts the wait for the lock. */
   #queue = new AbortController();
 
   constructor(parts: ElectionParts) {
@@ -56,7 +60,7 @@ export class Election {
     return `hearsay: ${this.#parts.name}`;
   }
 
-  /** Resolves once it is known whether this tab leads; `lead`, `follow` or `denied` was called. */
+  /** Resolves once this tab's role is known and `lead`, `follow` or `denied` has been called. */
   async begin(): Promise<void> {
     const isFree = this.#locks === undefined ? await this.#isSilent() : await this.#takeFree();
     if (this.#isOver) return;
@@ -64,10 +68,10 @@ export class Election {
     else this.#follow();
   }
 
-  /** Whoever leads says so at once. */
+  /** Resolves to true if no leader answers. A leader answers immediately. */
   #isSilent(): Promise<boolean> {
     return new Promise((resolve) => {
-      // Where the thread was busy, the answer is here and was not read yet.
+      // If the thread was busy, the answer may already be queued. Let it be read first.
       const timer = setTimeout(() => soon(() => resolve(true)), FIRST_ANSWER_MS);
       this.#firstAnswer = () => {
         clearTimeout(timer);
@@ -86,7 +90,7 @@ export class Election {
     });
   }
 
-  /** Until this tab resigns. */
+  /** Holds the lock until this tab resigns. */
   #held(): Promise<void> {
     return new Promise((resolve) => (this.#release = resolve));
   }
@@ -95,13 +99,14 @@ export class Election {
     let isGranted = false;
     try {
       await this.#locks?.request(this.#lock, options, (lock) => {
-        // It was on its way when this tab resigned.
+        // The grant was already in flight when this tab resigned.
         if (this.#isOver) return undefined;
         isGranted = lock !== null;
         return granted(lock);
       });
     } catch (error) {
-      // Another tab has taken it, since this one was silent; or, where it was not granted, nobody waits any more.
+      // If the lock was granted, another tab stole it because this one was silent. Otherwise the wait was aborted or
+      // denied.
       if (isGranted) this.yield();
       else if (options.signal?.aborted !== true && !this.#isOver) this.#parts.denied(error);
     }
@@ -136,7 +141,7 @@ export class Election {
     });
   }
 
-  /** The leader has answered. */
+  /** Records that the leader has answered. */
   heard(): void {
     this.#heardMs = performance.now();
     this.#firstAnswer?.();
@@ -145,12 +150,12 @@ export class Election {
 
   #look(): void {
     const nowMs = performance.now();
-    // After a pause of this tab nothing is known of the others.
+    // If this tab was paused, the silence says nothing about the leader.
     if (nowMs - this.#lookedMs > 3 * LOOK_MS) this.#heardMs = nowMs;
     this.#lookedMs = nowMs;
     const isHidden = globalThis.document?.visibilityState === 'hidden';
     if (isHidden && !this.#parts.isWaiting()) return void (this.#heardMs = nowMs);
-    // What has come meanwhile is read first: this thread may have been the slow one.
+    // Read queued messages first: this thread may have been the slow one.
     if (this.#isLeaderSilent) soon(() => this.#isLeaderSilent && this.free());
     else this.#parts.ask();
   }
@@ -159,10 +164,10 @@ export class Election {
     return performance.now() - this.#heardMs > SILENCE_MS[this.#locks === undefined ? 'none' : 'locks'];
   }
 
-  /** Nobody leads: this tab does, if it is the first to say so. */
+  /** Called when there is no leader. This tab takes over if it is the first to claim the store. */
   free(): void {
     if (this.#isLeading || this.#isOver) return;
-    // With locks whoever waits is next, unless the leader hangs.
+    // With locks, the next tab in the queue takes over, unless the leader hangs.
     if (this.#locks === undefined) return this.#lead();
     if (performance.now() - this.#heardMs <= SILENCE_MS.locks) return;
     void this.#request({ steal: true }, () => {
@@ -171,24 +176,24 @@ export class Election {
     });
   }
 
-  /** Another tab has the store, or shall have it. */
+  /** Gives up leadership because another tab has the store or should have it. */
   yield(): void {
     if (this.#isLeading && !this.#isOver) this.#follow();
   }
 
-  /** This tab is about to stand still, in the middle of whatever it does: whoever waits may have the store at once. */
+  /** Called just before this tab freezes, possibly mid-operation. Lets a waiting tab take the store immediately. */
   freeze(): void {
     this.#release?.();
     this.#queue.abort();
     this.yield();
   }
 
-  /** It goes on. Where it led, it comes to wait once it has left the store. */
+  /** Called when this tab resumes. A former leader queues again only after it has left the store. */
   resume(): void {
     if (this.#isWaiting) this.#waitForLock();
   }
 
-  /** Leads no more, and will not again. */
+  /** Leaves the election permanently. */
   end(): void {
     this.#isOver = true;
     clearInterval(this.#looks);

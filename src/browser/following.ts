@@ -1,14 +1,15 @@
 /**
- * A tab that follows: it reads the store's copy (mirror.ts), with what it has written itself laid over it, and has the tab that leads
- * write. So reads are synchronous here too, and show a write at once.
+ * A follower tab. It reads a copy of the store (mirror.ts) overlaid with its own pending writes, and sends those writes
+ * to the leader tab. So reads are synchronous here too, and show a write immediately.
  *
- *     write ─▶ pending: seen here ─▶ the leader ─▶ durable: in the mirror, with the mark that it is done ─▶ pending no more
- *                                        └─ says so ─▶ the write resolves
+ *     write ─▶ pending, visible here ─▶ leader ─▶ durable, in the mirror with its progress mark ─▶ no longer pending
+ *                                         └─ replies ─▶ the write resolves
  *
- * When another tab leads, all that was not answered is sent again. The marks keep it from being done twice. It is so also when that
- * tab is this one: until all is answered it reads the copy, and then it is idle until another one leads again.
+ * When the leader changes, the tab resends everything unanswered. The progress marks (leading.ts) prevent a write from
+ * being applied twice. The same happens when this tab becomes the leader: it reads the copy until everything is
+ * answered, and then this class is idle until another tab leads.
  *
- * Always true: what is read is what was durable at some moment, and this tab's own writes on top, in their order.
+ * Invariant: reads show a state that was durable at some moment, plus this tab's own writes in order.
  */
 import type { Clock } from '../../crdts/clock.ts';
 import type { Actor, Dot } from '../../crdts/dot.ts';
@@ -35,7 +36,7 @@ import { positions } from '../store/positions.ts';
 
 const WITHOUT_LIMITS = { operations: Number.POSITIVE_INFINITY, bytes: Number.POSITIVE_INFINITY };
 
-/** An actor for trying things out. It never gets anywhere. */
+/** A placeholder actor for drafts. It is never stored or sent. */
 const NOBODY = '\0\0\0\0\0\0\0\0' as Actor;
 
 interface Pending {
@@ -52,7 +53,7 @@ interface Asked {
   readonly reject: (error: Error) => void;
 }
 
-/** What is read: the mirror. Until it is there, the store that this tab had. */
+/** The data that reads use: the mirror or, until that has loaded, the store that this tab had as leader. */
 export interface Source {
   entries(path: Path): readonly Entry[];
   scan(start: Path, end: Path, reverse: boolean): Iterable<readonly [Path, readonly Entry[]]>;
@@ -60,7 +61,7 @@ export interface Source {
   readonly marks?: Pick<Marks, 'get'>;
 }
 
-/** Before there is a mirror. */
+/** The source before there is a mirror. */
 const NOTHING: Source = { entries: () => [], scan: () => [] };
 
 export class Following implements WritingHost, Successor {
@@ -68,24 +69,24 @@ export class Following implements WritingHost, Successor {
   #source: Source = NOTHING;
   readonly #send: (message: ToLeader) => void;
   readonly #demand: Demand;
-  /** By their numbers, in order: those that were not answered. */
+  /** The unanswered writes, by number, in order. */
   #pending = new Map<number, Pending>();
   readonly #asked = new Map<number, Asked>();
   #outbox: Order[] = [];
-  /** What this tab has written while it led may have to be done before what is pending: nothing is sent. */
+  /** While true, nothing is sent, because writes that this tab made as leader may have to go first. */
   #isHeld = false;
   #lastNumber = 0;
   #lastId = 0;
   #pendingBytes = 0;
-  /** What is pending, over the mirror; made when it is read. */
+  /** The pending writes layered over the mirror. Built on first read. */
   #overlay: Draft | null = null;
   readonly #drafting: Drafting;
   #batch: Write | null = null;
   #end: HearsayError | undefined;
-  /** As the leader knows it. */
+  /** As last reported by the leader. */
   memberCount: number | null = null;
 
-  /** `demand`: of writes that come with none of their own. */
+  /** `demand` is the default for writes that specify none. */
   constructor(tab: string, demand: Demand, send: (message: ToLeader) => void) {
     this.#demand = demand;
     this.#tab = tab;
@@ -114,7 +115,7 @@ export class Following implements WritingHost, Successor {
 
   // ---------------------------------------------------------------- reading
 
-  /** The mirror, and what is pending on top. */
+  /** The mirror with the pending writes applied on top. */
   get #seen(): Draft {
     if (this.#overlay !== null) return this.#overlay;
     const overlay = new Draft(this.#base, WITHOUT_LIMITS);
@@ -123,13 +124,13 @@ export class Following implements WritingHost, Successor {
     return (this.#overlay = overlay);
   }
 
-  /** The source shows something else than before, or is another one. */
+  /** Called when the source's contents have changed, or to replace the source. */
   changed(source = this.#source): void {
     this.#source = source;
     this.#uncover();
   }
 
-  /** What is pending is not what it was: it is laid over the source anew. */
+  /** Discards the overlay, so that the next read rebuilds it. */
   #uncover(): void {
     this.#overlay?.end();
     this.#overlay = null;
@@ -194,7 +195,7 @@ export class Following implements WritingHost, Successor {
     signal?.throwIfAborted();
     if (w !== undefined) requiredCount(w, this.memberCount, 'w');
     if (this.#pendingBytes > PENDING_BYTES_MAX) {
-      const text = `${this.#pendingBytes} bytes of writes are not durable yet: await some of them before writing more`;
+      const text = `${this.#pendingBytes} bytes of writes are not durable yet. Await some before writing more.`;
       throw new HearsayError('Overloaded', text, { pendingBytes: this.#pendingBytes, limit: PENDING_BYTES_MAX });
     }
     const seen = this.#isRepeated(demand) ? [] : edits;
@@ -205,14 +206,14 @@ export class Following implements WritingHost, Successor {
     return write;
   }
 
-  /** It is done once, however often it is ordered. */
+  /** Returns true if a pending write has the same operation id. Such an operation is applied only once. */
   #isRepeated({ operationId }: Demand): boolean {
     if (operationId === undefined) return false;
     for (const { order } of this.#pending.values()) if (order.operationId === operationId) return true;
     return false;
   }
 
-  /** Of this tab's writes, whoever does them: no number comes twice, and a later one is greater. */
+  /** Numbers this tab's writes, whichever tab applies them. The numbers strictly increase. */
   readonly nextNumber = (): number => ++this.#lastNumber;
 
   #take(
@@ -240,14 +241,14 @@ export class Following implements WritingHost, Successor {
       signal?.removeEventListener('abort', leave);
       over(() => settleBy(write, answer, w !== undefined));
     };
-    // Nobody waits any more for those who are to have it. The write itself goes on.
+    // On abort, stop waiting for replication. The write itself continues.
     const leave = (): void => over(() => void write.settle(DURABLE, []).waitingFor(Promise.reject(signal?.reason)));
     if (w !== undefined) signal?.addEventListener('abort', leave);
     this.#pending.set(number, { order, edits, bytes, done });
     return { order, write };
   }
 
-  /** Sends the writes of this turn without waiting for its end. */
+  /** Sends the writes of this event loop turn without waiting for the turn to end. */
   sendOutbox(): void {
     if (this.#isHeld) return;
     const orders = this.#outbox;
@@ -255,7 +256,7 @@ export class Following implements WritingHost, Successor {
     if (orders.length > 0) this.#send({ tab: this.#tab, type: 'write', orders });
   }
 
-  /** The writes that were not answered, oldest first. */
+  /** The unanswered writes, oldest first. */
   get orders(): Order[] {
     return Array.from(this.#pending.values(), ({ order }) => order);
   }
@@ -264,16 +265,16 @@ export class Following implements WritingHost, Successor {
     return this.#pending.size > 0 || this.#isHeld;
   }
 
-  /** Resolves once all that was written here is durable, or refused. */
+  /** Resolves once every write made here is durable or rejected. */
   async flush(): Promise<void> {
     while (this.isBusy) await new Promise<void>((resolve) => this.#flushWaiters.push(resolve));
   }
 
   readonly #flushWaiters: (() => void)[] = [];
 
-  // ---------------------------------------------------------------- what this tab has written while it led
+  // ---------------------------------------------------------------- writes made while this tab was the leader
 
-  /** What is written from now on waits for `release`: what is adopted until then comes before it. */
+  /** Holds back new writes until `release`. Writes adopted in the meantime are sent before them. */
   hold(): void {
     this.#isHeld = true;
   }
@@ -311,14 +312,14 @@ export class Following implements WritingHost, Successor {
 
   // ---------------------------------------------------------------- the leader
 
-  /** Has the leader do something, and resolves to what comes of it. */
+  /** Calls a method on the leader and resolves to its result. */
   ask(method: string, ...values: readonly unknown[]): Promise<unknown> {
     if (this.#end !== undefined) return Promise.reject(this.#end);
     const id = ++this.#lastId;
     try {
       this.#send({ tab: this.#tab, type: 'ask', question: { id, method, values } });
     } catch (error) {
-      const text = `${method}() goes to another tab, and takes only what can be copied: ${(error as Error).message}`;
+      const text = `Cannot copy the arguments of ${method}() to the leader tab: ${(error as Error).message}`;
       return Promise.reject(new HearsayError('InvalidOption', text, {}, error));
     }
     return new Promise((resolve, reject) => this.#asked.set(id, { method, values, resolve, reject }));
@@ -349,7 +350,7 @@ export class Following implements WritingHost, Successor {
     if (!this.isBusy) for (const resolve of this.#flushWaiters.splice(0)) resolve();
   }
 
-  /** Another tab leads: it is told of all that was not answered. */
+  /** Resends everything unanswered, after the leader has changed. */
   repeat(): void {
     if (this.#isHeld) return;
     this.#outbox = [];
@@ -359,7 +360,7 @@ export class Following implements WritingHost, Successor {
       this.#send({ tab: this.#tab, type: 'ask', question: { id, method, values } });
   }
 
-  /** Nobody will answer any more. */
+  /** Fails all pending writes and calls, because no answer will arrive. */
   end(error: HearsayError): void {
     this.#end = error;
     this.#isHeld = false;
@@ -375,7 +376,10 @@ export class Following implements WritingHost, Successor {
   }
 }
 
-/** A signal stays in its tab: whoever waited waits no more, and the answer is passed over. */
+/**
+ * Races `answer` against `signal`. A signal cannot be sent to another tab, so an abort ends the wait and the answer is
+ * ignored.
+ */
 export async function until<Answer>(signal: AbortSignal | undefined, answer: Promise<Answer>): Promise<Answer> {
   answer.catch(() => {});
   check('signal', signal, signal === undefined || signal instanceof AbortSignal, 'an AbortSignal');
@@ -400,8 +404,8 @@ function settleBy(write: Write, done: Done, isReplicated: boolean): void {
   if ('error' in done) {
     const error = errorOf(done.error);
     const refused = fail(write, error);
-    // Here it was seen until now, and whoever wrote it may not have waited to hear of it.
-    return soon(() => refused.unawaitedCount > 0 && console.warn('a write was refused:', error));
+    // The write was visible in this tab until now. Warn if the caller did not await it.
+    return soon(() => refused.unawaitedCount > 0 && console.warn('A write was rejected:', error));
   }
   if ('isRepeated' in done) {
     write.settle(DURABLE, []);
@@ -422,5 +426,5 @@ function fail(write: Write, error: HearsayError): Commit {
 const unknownCopies = (): HearsayError =>
   new HearsayError(
     'QuorumNotReached',
-    'the tab that wrote this was closed before it knew who else has it: it is durable here, and spreads',
+    'The leader tab closed before replication was confirmed. The write is durable here and will sync.',
   );

@@ -1,5 +1,6 @@
 /**
- * `hearsay` in a page. Start with `open`. It has the names and the types of src/index.ts; what a page cannot do is refused by name.
+ * `hearsay` in a browser. Start with `open`. It exports the same names and types as src/index.ts. Features that a
+ * browser cannot support throw `NotInBrowser`.
  */
 /*! hearsay, MIT License; with parts of noble-hashes, (c) 2022 Paul Miller, MIT License: src/browser/LICENSE */
 import { notInBrowser } from './config.ts';
@@ -11,14 +12,14 @@ const impossible = (name: string, why: string) => (): never => {
   throw notInBrowser(`${name}()`, why);
 };
 
-const NO_FILES = 'a page has no files: run it in Node';
-const NO_KEY = 'the key of a cluster is for its members: a page proves a token';
+const NO_FILES = 'It needs files. Run it in Node.';
+const NO_KEY = 'The cluster key is for members. Use a token.';
 
 export const backupSince = impossible('backupSince', NO_FILES);
 export const compact = impossible('compact', NO_FILES);
 export const generateKey = impossible('generateKey', NO_KEY);
 export const loadKey = impossible('loadKey', NO_KEY);
-export const nearby = impossible('nearby', 'a page cannot look around on the network');
+export const nearby = impossible('nearby', 'Pages cannot scan the network.');
 export const openReadOnly = impossible('openReadOnly', NO_FILES);
 export const parseKey = impossible('parseKey', NO_KEY);
 export const restore = impossible('restore', NO_FILES);

@@ -1,15 +1,17 @@
-/** `store.inspect()` in a page: what answers is loaded with the first question, or is in another tab. */
+/** `store.inspect()` in a browser. The real inspector is loaded on first use, or runs in the leader tab. */
 import type { Inspector, InspectorHost } from '../store/inspector.ts';
 
 type Ask = (method: string, values: readonly unknown[]) => Promise<unknown>;
 
-/** An inspector whose questions go to `ask`; to that of `verify` the answer is a list, or comes bit by bit. */
+/**
+ * Returns an inspector that forwards its calls to `ask`. For `verify`, `ask` resolves to an array or an async iterable.
+ */
 export function inspectorBy(ask: Ask): Inspector {
   async function* verify(...values: unknown[]): AsyncGenerator {
     yield* (await ask('verify', values)) as AsyncIterable<unknown> | Iterable<unknown>;
   }
   const methodOf = (name: string): unknown => {
-    // All others promise their answers; whoever awaits the inspector itself asks for `then`.
+    // Every other name is an async method. `then` must be absent, because awaiting the inspector itself looks it up.
     if (name === 'then') return undefined;
     return name === 'verify' ? verify : (...values: unknown[]) => ask(name, values);
   };

@@ -1,6 +1,7 @@
 /**
- * What an edit is meant to do, as it can be told to another tab. The edit itself is a function: what it comes to is decided where the
- * store is written, by what is there then. So two tabs that add to one counter at once are as two additions in one program.
+ * An intent is the serialisable form of an edit, for sending to another tab. An edit is a function, and the leader
+ * evaluates it against the store's current state. So concurrent additions to a counter from two tabs behave like two
+ * additions in one program.
  */
 import type { Actor } from '../../crdts/dot.ts';
 import type { Edit } from '../../crdts/engine.ts';
@@ -13,14 +14,14 @@ import { overwrite } from '../../crdts/types/register.ts';
 export type Intent =
   | { readonly path: Path; readonly body: Uint8Array; readonly expires: number }
   | { readonly path: Path; readonly amount: number }
-  /** Of a document's chunks. */
+  /** Adds or replaces chunks of a document. */
   | { readonly path: Path; readonly replaces: ReadonlySet<string>; readonly body: Uint8Array | undefined }
-  /** To remove it, or to reset it. */
+  /** Removes the record, or resets a counter. */
   | { readonly path: Path };
 
 const PROBE = { actor: '\0\0\0\0\0\0\0\0' as Actor, n: 1 };
 
-/** By what it would write where nothing is. */
+/** Derives the intent by evaluating the edit against an empty record. */
 export function intentOf({ path, decide, replaces }: Edit): Intent {
   const decision = decide([], PROBE);
   if (replaces !== undefined) return { path, replaces, body: decision?.body };

@@ -1,26 +1,29 @@
 /**
- * How a page comes to a token that nobody has typed: whoever opens it with the link of an invitation (`#invite=hi1_…`, as
- * `hearsay start --serve` shows it as a QR code) is given one by the node that serves the page. It is kept beside the store, and the
- * link forgotten: it works once.
+ * Obtains a token from an invitation link, so that the user need not type one. The link ends in `#invite=hi1_…`, and
+ * `hearsay start --serve` shows it as a QR code. The page redeems the invitation at the node that serves it and keeps
+ * the token in `localStorage`. An invitation works once, so it is then removed from the URL.
  */
 import { HearsayError } from '../../crdts/error.ts';
 
 const INVITE = /[#&]invite=(hi1_[\w-]+)/;
 
-/** Where the token of a store is kept. */
+/** The `localStorage` key of a store's token. */
 const placeOf = (name: string): string => `hearsay: ${name} (token)`;
 
-/** The token that an earlier link has brought for the store `name`. */
+/** Returns the token that an earlier invitation provided for the store `name`, if any. */
 export function keptToken(name: string): string | undefined {
   try {
     return localStorage.getItem(placeOf(name)) ?? undefined;
   } catch {
-    // Denied or missing: no token was kept.
+    // `localStorage` is denied or missing, so no token was kept.
     return undefined;
   }
 }
 
-/** The token that the page's link brings for the store `name`; undefined: it brings none. Throws `InvitationRefused`, `TooManyTries`. */
+/**
+ * Redeems the invitation in the page's URL and returns the token for the store `name`. Returns undefined if that yields
+ * no token. Throws `InvitationRefused` or `TooManyTries`.
+ */
 export async function invitedToken(name: string, join: readonly string[] = []): Promise<string | undefined> {
   const { location, history } = globalThis;
   const localStorage = storageOfPage();
@@ -29,7 +32,7 @@ export async function invitedToken(name: string, join: readonly string[] = []): 
   const prefix = prefixOf(join);
   // The path in `join` may name the WebSocket endpoint alone.
   const answer = (await redeem(prefix, code, name)) ?? (prefix === '' ? null : await redeem('', code, name));
-  // Without a network the link stays, for the next time.
+  // If the node is unreachable, keep the link for the next attempt.
   if (answer === null) return undefined;
   history.replaceState(null, '', location.href.replace(part, ''));
   if ('token' in answer) localStorage.setItem(placeOf(name), answer.token);
@@ -37,7 +40,7 @@ export async function invitedToken(name: string, join: readonly string[] = []): 
   return 'token' in answer ? answer.token : undefined;
 }
 
-/** Reading it throws where the user lets no site keep anything. */
+/** Accessing `localStorage` throws if the user has blocked site data. */
 function storageOfPage(): Storage | undefined {
   try {
     return globalThis.localStorage;
@@ -48,13 +51,13 @@ function storageOfPage(): Storage | undefined {
 
 type Answer = { readonly token: string } | { readonly error: { readonly code: string; readonly message: string } };
 
-/** The path prefix of the node that serves the page, as `join` names it. */
+/** Returns the path prefix of the node that serves the page, taken from `join`. */
 function prefixOf(join: readonly string[]): string {
   const own = join.map((text) => new URL(text)).find(({ host }) => host === globalThis.location.host);
   return own?.pathname.replace(/(\/v1\/sync|\/)$/, '') ?? '';
 }
 
-/** null: no node answers under that prefix. */
+/** Returns null if no node answers under `prefix`. */
 async function redeem(prefix: string, code: string, name: string): Promise<Answer | null> {
   const { platform } = globalThis.navigator;
   const body = JSON.stringify({ code, name: `${name} ${platform}`.trim().slice(0, 64) });

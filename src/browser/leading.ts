@@ -1,8 +1,9 @@
 /**
- * The tab that leads: it has the store open, and does for the other tabs what they ask for.
+ * The leader tab. It has the store open and executes the requests of the other tabs. For each tab it stores a *progress
+ * mark*: the number of that tab's last applied write.
  *
- * Always true: a write of another tab and the mark that it was done become durable together. So whoever leads next knows what is
- * done already, and an order that is sent again does nothing.
+ * Invariant: a tab's write and its progress mark become durable together. So the next leader knows which writes have
+ * been applied, and a resent order has no effect.
  */
 import type { Clock } from '../../crdts/clock.ts';
 import type { Dot } from '../../crdts/dot.ts';
@@ -31,22 +32,25 @@ import {
   type ToLeader,
 } from './tabs.ts';
 
-/** Tabs whose last order is remembered, beside those that have said goodbye. Each is in every frame, with some 15 bytes. */
+/**
+ * Maximum number of tabs whose progress marks are kept. A tab that closes normally removes its mark. Each mark adds
+ * about 15 bytes to every frame.
+ */
 const TABS_MAX = 32;
 
-/** When a member was connected last. Marks that begin with a space belong to no tab. */
+/** The mark that holds when a member was last connected. Marks whose names start with a space belong to no tab. */
 const MET = ' met';
-/** Between two checks of the connection, and for writes that closed tabs have left, while this tab leads. */
+/** Interval at which the leader checks the connection and looks for writes left by closed tabs. */
 const REMEMBER_MS = 5_000;
-/** How exactly it is known since when the store is offline, when its tab was not closed but killed. */
+/** Precision of the "offline since" time if the tab was killed rather than closed. */
 const MET_EXACT_MS = 60_000;
 
-/** What the store remembers of the members it has met. */
+/** Returns what the store has saved about its last contact with a member. */
 export function memoryIn({ marks }: IndexedDbStorage): LeafMemory {
   return { metMs: marks.get(MET) };
 }
 
-/** Whoever has asked this reads next. */
+/** Methods after which the caller expects its reads to show the result. */
 const SEEN_AFTER: ReadonlySet<string> = new Set(['synced', 'ready', 'refresh', 'catchUp']);
 
 export interface LeadingParts {
@@ -54,22 +58,22 @@ export interface LeadingParts {
   readonly tab: string;
   /** See `FromLeader`. */
   readonly leader: string;
-  /** What this tab writes itself. */
+  /** This tab's own writes. */
   readonly own: OwnWrites;
   readonly store: Store;
   readonly host: WritingHost;
   readonly node: Node;
   readonly storage: IndexedDbStorage;
-  /** What an app has given last, in whichever tab: see `Whereabouts`. */
+  /** Returns the connection options most recently passed to `open` in any tab. See `TabCoordinator`. */
   readonly given: () => string;
-  /** A tab that was opened has been given this. */
+  /** Called with the connection options of a newly opened tab. */
   readonly give: (given: string) => void;
 }
 
 export class Leading {
   readonly #parts: LeadingParts;
   readonly #channel: Channel<FromLeader, ToLeader>;
-  /** Those that follow; this one as well, until it reads the store itself. */
+  /** The follower tabs. Includes this tab until it reads the store directly. */
   readonly #tabs = new Set<string>();
   #hasArrived = false;
   #isTaken = false;
@@ -94,10 +98,10 @@ export class Leading {
     this.#last = parts.storage.last;
     this.#channel = leaderChannel(parts.name, (message) => this.#received(message));
     const give = async (given: string): Promise<void> => {
-      // The tab that asks may be the reload of one that has left writes.
+      // The requesting tab may be the reload of a page that left writes behind.
       await this.#tryRecover();
       parts.give(given);
-      // Any tab may be next.
+      // Any tab may be the next leader, so all need the options.
       this.#sayWhoLeads();
     };
     this.#answers = { ...answersOf(parts), give };
@@ -105,9 +109,9 @@ export class Leading {
   }
 
   /**
-   * By way of a promise and a turn: only who can work says that he leads. While a dialog is open a tab stands still; Firefox brings it
-   * messages all the same, and does nothing that was promised. Chromium does so in a tab that is frozen, and keeps promises there, too. The
-   * others would wait for it.
+   * Announces leadership after a promise and an event loop turn, so that a stalled tab stays silent. Otherwise the
+   * other tabs would wait for it. While a dialog is open, Firefox still delivers messages to a tab but runs no promise
+   * callbacks. In a frozen tab, Chromium delivers messages and runs promise callbacks too.
    */
   readonly #tellStatus = (): void => void Promise.resolve().then(() => soon(() => this.#sayWhoLeads()));
 
@@ -132,7 +136,7 @@ export class Leading {
     return this.#tabs.size > 0;
   }
 
-  /** These frames are durable. */
+  /** Called when these frames have become durable. */
   written(frames: readonly Frame[]): void {
     this.#last = frames.at(-1)?.number ?? this.#last;
     if (this.#tabs.size > 0)
@@ -141,7 +145,7 @@ export class Leading {
 
   #received(message: ToLeader): void {
     const { tab } = message;
-    // To be told of each change costs a look at all links in each turn.
+    // Subscribe to status only while there are followers, because it checks all links in every turn.
     if (tab !== this.#parts.tab || !this.#hasArrived) {
       if (this.#tabs.size === 0) this.#parts.store.on('status', this.#tellStatus);
       this.#tabs.add(tab);
@@ -166,7 +170,7 @@ export class Leading {
     if (this.#tabs.size === 0) this.#parts.store.off('status', this.#tellStatus);
   }
 
-  /** This tab has followed until now, and reads the store itself from here on. */
+  /** Called when this tab stops following and starts to read the store directly. */
   arrived(): void {
     this.#hasArrived = true;
     this.#forget(this.#parts.tab);
@@ -178,7 +182,7 @@ export class Leading {
     try {
       const write = this.#begin(tab, order);
       if (write === null) {
-        // What it has done may not be durable yet.
+        // The earlier application of this order may not be durable yet.
         await this.#parts.store.flush();
         done = { number, isRepeated: true };
       } else {
@@ -186,7 +190,7 @@ export class Leading {
         done = { number, dots: write.dots, acknowledged };
       }
     } catch (error) {
-      // Whoever leads next is told of it again.
+      // The tab will resend the order to the next leader.
       if (isOfRole(error)) return;
       done = { number, error: toldOf(error) };
     }
@@ -207,7 +211,7 @@ export class Leading {
         } catch (error) {
           // The copy stays for the next attempt.
           if (/^(Storage|Overloaded)/.test(toldOf(error).code)) throw error;
-          console.warn('A write of a closed tab was refused:', error);
+          console.warn('A write from a closed tab was rejected:', error);
         }
       }
     }
@@ -220,13 +224,13 @@ export class Leading {
     return this.recover().catch(() => {});
   }
 
-  /** null: it is done already. */
+  /** Applies an order. Returns null if it has already been applied. */
   #begin(tab: string, { number, what, ...demand }: Order): ReturnType<WritingHost['write']> | null {
     const { host, storage } = this.#parts;
     const { marks } = storage;
     const before = marks.get(tab);
     if (number <= (before ?? 0)) return null;
-    // First: what is written may leave for the disk at once.
+    // Set the mark first, because the write may be committed immediately.
     this.#mark(tab, number);
     try {
       return 'removeUnder' in what ? host.removeUnder(what.removeUnder, demand) : host.write(what.map(editOf), demand);
@@ -236,10 +240,10 @@ export class Leading {
     }
   }
 
-  /** The last order of this tab that is done. */
+  /** Records the number of a tab's last applied order. */
   #mark(tab: string, number: number): void {
     const { marks } = this.#parts.storage;
-    // The last one of all, so that the first are those that were silent for longest.
+    // Move the mark to the end, so that the least recently active tabs come first.
     marks.set(tab, undefined);
     marks.set(tab, number);
     const tabs = marks.names.filter((name) => !name.startsWith(' '));
@@ -249,7 +253,7 @@ export class Leading {
   async #answer(tab: string, { id, method, values }: Question): Promise<void> {
     try {
       const value = await this.#answers[method]?.(...(values as never[]));
-      // What the answer stands for may still be on its way to the disk, and to the tabs.
+      // The data behind the answer may not have reached the disk or the other tabs yet.
       if (SEEN_AFTER.has(method)) await this.#parts.store.flush();
       this.#send({ type: 'answer', tab, id, value, last: this.#last });
     } catch (error) {
@@ -257,7 +261,7 @@ export class Leading {
     }
   }
 
-  /** For the next run, which may be offline for long. */
+  /** Saves the time of the last contact with a member, for the next run, which may be offline for a long time. */
   #remember(): void {
     const { node, store, storage } = this.#parts;
     const { leaf } = store.status();
@@ -269,27 +273,33 @@ export class Leading {
     storage.commit().catch(() => {});
   }
 
-  /** Another tab says that it leads. The database knows who does: rejects with `StorageLocked` when it is not this one. */
+  /**
+   * Asks the database whether this tab still owns the store, as when another tab claims to lead. Rejects with
+   * `StorageLocked` if not.
+   */
   async contest(): Promise<void> {
     const { storage } = this.#parts;
-    // A commit looks who has the store, and there is one when a mark was set.
+    // A commit checks ownership, and setting a mark forces a commit.
     storage.marks.set(MET, storage.marks.get(MET));
     await storage.commit();
     this.#sayWhoLeads();
   }
 
-  /** Another tab has the store: it is not free. */
+  /** Records that another tab has taken the store, so that `end` does not announce it as free. */
   taken(): void {
     this.#isTaken = true;
   }
 
-  /** This tab is closed, and has nothing left that could be done twice. */
+  /** Removes this tab's progress mark. The tab is closing and has no writes left that could be applied twice. */
   forgetOwn(): void {
     const { storage, tab } = this.#parts;
     if (storage.marks.get(tab) !== undefined) storage.marks.set(tab, undefined);
   }
 
-  /** Another tab may lead; or none of those that are open, where the store has failed. Idempotent. */
+  /**
+   * Stops leading, so that another tab can take over. With `failure`, the store fails in all open tabs instead.
+   * Idempotent.
+   */
   end(failure?: HearsayError): void {
     clearInterval(this.#remembering);
     this.#parts.store.off('status', this.#tellStatus);
@@ -300,7 +310,7 @@ export class Leading {
 
 type DistributiveOmit<Whole, Name extends PropertyKey> = Whole extends unknown ? Omit<Whole, Name> : never;
 
-/** What other tabs may ask for, by its name in the store. */
+/** The methods that other tabs may call, by name. */
 function answersOf({ store, node }: LeadingParts): { readonly [method: string]: (...values: never[]) => unknown } {
   return {
     refresh: store.refresh.bind(store),

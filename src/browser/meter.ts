@@ -1,6 +1,6 @@
 /**
- * In a page, what src/telemetry/meter.ts is in a node (rolldown.config.ts puts it there). Nobody scrapes a page: it counts what its own status needs,
- * and loads no histograms.
+ * The browser build's replacement for src/telemetry/meter.ts (see rolldown.config.ts). A page is never scraped, so it
+ * counts only what its status needs and loads no histograms.
  */
 import type { Meter as NodeMeter } from '../telemetry/meter.ts';
 

@@ -1,8 +1,8 @@
 /**
- * The copy of a store that another tab writes: read from the browser's database once, then kept up by the frames that the writer
- * sends. What is missing between two of them is read from the database, so a frame that was lost costs a look, and nothing else.
+ * A read-only copy of a store that another tab writes. It is loaded from IndexedDB once, and then updated with the
+ * frames that the leader broadcasts. Missing frames are read from the database, so a lost frame costs only one read.
  *
- * Always true: it shows the store as it was after some durable commit, whole.
+ * Invariant: the mirror shows the complete state of the store after some durable commit.
  */
 import { decodeRow, Engine } from '../../crdts/engine.ts';
 import { Lists } from '../../crdts/list-counts.ts';
@@ -19,7 +19,7 @@ import type { Watched } from '../store/watches.ts';
 import { savedIdentity } from '../cluster/identity.ts';
 import { pathsOf } from '../replica/holding.ts';
 
-/** More are not noted one by one: whoever watches looks at all. */
+/** Beyond this many, changed paths are not tracked individually, and watches recheck everything. */
 const CHANGED_MAX = 10_000;
 
 export class Mirror {
@@ -33,7 +33,7 @@ export class Mirror {
   #reading: Promise<void> | undefined;
   #isBehind = false;
 
-  /** `changed`: told of the paths that have, or null: too many to name. */
+  /** `changed` is called with the changed paths, or with null if there are too many to list. */
   constructor(options: DatabaseOptions, changed: (paths: readonly Path[] | null) => void) {
     this.#database = new Database(options);
     this.#changed = changed;
@@ -53,7 +53,7 @@ export class Mirror {
     return this.#log.marks;
   }
 
-  /** For reading alone. Another one after each change. */
+  /** For reading only. A new engine is created after each change. */
   get engine(): Engine {
     return (this.#engine ??= new Engine(this.#memory));
   }
@@ -72,12 +72,14 @@ export class Mirror {
     }
   }
 
-  /** What it shows now, and goes on to show. */
+  /** Returns a snapshot of the current contents. Later changes do not affect it. */
   snapshot(): Snapshot {
     return new MemorySnapshot(this.#memory.range('', '\u0100'), new Map(), () => {});
   }
 
-  /** Frames from whoever writes, in their order. Returns false where one before them is missing: `catchUp` brings it. */
+  /**
+   * Applies frames from the leader, in order. Returns false if an earlier frame is missing: call `catchUp` to read it.
+   */
   take(frames: readonly Pick<Frame, 'number' | 'bytes'>[]): boolean {
     if (this.#reading !== undefined || (frames[0]?.number ?? 0) > this.#log.next) return false;
     for (const { number, bytes } of frames) if (number === this.#log.next) this.#log.load(number, bytes, this.#memory);
@@ -85,9 +87,9 @@ export class Mirror {
     return true;
   }
 
-  /** Reads what the database has and this lacks. Throws `StorageFailed`, `StorageCleared`. */
+  /** Reads the missing frames from the database. Throws `StorageFailed` or `StorageCleared`. */
   catchUp(): Promise<void> {
-    // What is read already is of an earlier moment.
+    // A read that is already in progress may show an older state, so request another.
     this.#isBehind = true;
     this.#reading ??= this.#readAll().finally(() => (this.#reading = undefined));
     return this.#reading;
@@ -105,7 +107,7 @@ export class Mirror {
       await this.#readFrom(this.last);
     } catch (error) {
       if (isCleared(error)) throw error;
-      // The log has gone on without it: what it needs next is not there any more.
+      // The log has rolled past the next frame that the mirror needs, so reload everything.
       const before = this.#memory;
       try {
         await this.#database.again(() => this.#readAnew());
@@ -135,12 +137,15 @@ export class Mirror {
     const { changed, hasNoted } = this.#memory;
     this.#memory.changed = new Set();
     this.#memory.hasNoted = false;
-    // What is being removed in slices is hidden from now on, or another memory is read.
+    // A sliced removal has started to hide records, or the contents were reloaded.
     if (hasNoted || changed === null) this.lists.forget('');
     if (changed === null || changed.size > 0) this.#changed(changed === null ? null : this.#withoutLetGo([...changed]));
   }
 
-  /** That a record is not held here any more is no change of it. */
+  /**
+   * Filters out the records that were dropped because the store stopped holding their prefix. That is not a change to
+   * the data.
+   */
   #withoutLetGo(changed: readonly Path[]): readonly Path[] {
     const interests = savedIdentity(this.#memory)?.interests ?? null;
     if (interests === null) return changed;
@@ -154,7 +159,7 @@ export class Mirror {
   }
 }
 
-/** For watches: the engine of the moment. */
+/** Adapts a mirror for watches, always using its current engine. */
 export const watchedIn = (mirror: Mirror): Watched => ({
   get clock() {
     return mirror.engine.clock;
@@ -169,10 +174,10 @@ export const watchedIn = (mirror: Mirror): Watched => ({
   expired: (nowMs, limit, afterMs) => mirror.engine.expired(nowMs, limit, afterMs),
 });
 
-/** Notes which records have changed. A log repeats entries that have not. */
+/** Tracks which records have changed. The log also repeats unchanged entries. */
 class NotingStore extends MemoryStore {
   changed: Set<Path> | null = new Set();
-  /** Also which removals are under way. */
+  /** True if the notes of removals in progress have changed. */
   hasNoted = false;
   readonly #lists: Lists;
 
@@ -205,9 +210,9 @@ class NotingStore extends MemoryStore {
   }
 }
 
-/** Of the one shard there is: see crdts/engine.ts. */
+/** Key prefix of the records of the only shard. See crdts/engine.ts. */
 const RECORDS = 'r\0\0';
-/** Their notes: see replica/removal-notes.ts. */
+/** Key prefix of the removal notes. See replica/removal-notes.ts. */
 const REMOVALS = 'p';
 
 const entriesOf = (row: Uint8Array | undefined): readonly Entry[] => (row && decodeRow(row)?.entries) ?? [];

@@ -1,4 +1,4 @@
-/** What the handles of a page write to: it passes everything on to where the store is at the moment (tab-coordinator.ts). */
+/** The host of a page's handles. It forwards every call to the store's current location (tab-coordinator.ts). */
 import type { Edit } from '../../crdts/engine.ts';
 import { HearsayError } from '../../crdts/error.ts';
 import type { Lists } from '../../crdts/list-counts.ts';
@@ -11,7 +11,7 @@ import { positions } from '../store/positions.ts';
 
 export class MovingHost implements WritingHost {
   current: WritingHost | undefined;
-  /** It takes no more writes. */
+  /** If true, writes throw `StorageClosed`. */
   isClosed = false;
   /** Called before each write. */
   onWrite = (): void => {};
@@ -59,4 +59,4 @@ export class MovingHost implements WritingHost {
   }
 }
 
-export const closed = (): HearsayError => new HearsayError('StorageClosed', 'this store is closed: open it again');
+export const closed = (): HearsayError => new HearsayError('StorageClosed', 'The store is closed. Open it again.');

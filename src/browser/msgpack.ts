@@ -1,8 +1,8 @@
 /**
- * As much of msgpackr as the messages need (protocol/codec.ts): tuples of numbers, text and byte strings. A page loads a tenth of
- * it. The build for pages puts it in the place of the package; the bytes are the same.
+ * The subset of msgpackr that protocol messages need (protocol/codec.ts): tuples of numbers, text and byte strings. The
+ * browser build substitutes it for the package, at a tenth of the size. It produces the same bytes.
  *
- * Always true: it reads only what `checkFlat` has let through, so no length leads outside of the message.
+ * Invariant: it reads only input that `checkFlat` has accepted, so no length points outside the message.
  */
 import { decodeUtf8 } from '../../crdts/bytes.ts';
 
@@ -31,7 +31,7 @@ function partsOf(item: unknown): ArrayLike<number>[] {
   return [text.length < 0x20 ? [0xa0 + text.length] : sized(text.length, 0xd9), text];
 }
 
-/** All numbers of messages are 0 or more. */
+/** Numbers in messages are never negative. */
 function numberBytes(value: number): ArrayLike<number> {
   if (value < 0x80) return [value];
   if (value < 2 ** 32) return sized(value, 0xcc);
@@ -41,7 +41,7 @@ function numberBytes(value: number): ArrayLike<number> {
   return bytes;
 }
 
-/** In 1, 2 or 4 bytes behind a tag, each of which has one of its own. */
+/** Encodes `value` in 1, 2 or 4 bytes, after `tag`, `tag + 1` or `tag + 2` respectively. */
 function sized(value: number, tag: number): number[] {
   if (value < 0x100) return [tag, value];
   if (value < 0x10000) return [tag + 1, value >> 8, value & 0xff];
@@ -58,7 +58,7 @@ export class Unpackr {
       for (const byte of take(length)) value = value * 256 + byte;
       return value;
     };
-    // From a first byte below zero, so that nothing on the way is larger than the number itself.
+    // Start from a signed first byte, so that no intermediate value is larger than the result.
     const signed = (length: number): number => {
       let value = view.getInt8(at++);
       for (const byte of take(length - 1)) value = value * 256 + byte;

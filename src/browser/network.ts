@@ -1,8 +1,8 @@
 /**
- * Keeps a page connected: the mesh of a leaf (node/mesh.ts) over the page's own WebSockets.
+ * Keeps a page connected, by running a leaf's mesh (node/mesh.ts) over the browser's WebSockets.
  *
- * A browser freezes pages in the background, and cuts their connections. What it says of the network, and of the page being shown
- * again, is a hint to dial at once, and nothing more: whether anybody is reached is seen by dialling.
+ * Browsers freeze background pages and drop their connections. Network and visibility events are treated only as hints
+ * to dial immediately. Only dialling shows whether a node is reachable.
  */
 import type { Connection, DialOnce } from '../transport/contract.ts';
 import { REDIAL_CAP_MS } from '../transport/redial.ts';
@@ -15,7 +15,7 @@ import type { Config } from '../node/options.ts';
 import { provenOf } from '../node/proven.ts';
 import { notInBrowser } from './config.ts';
 
-/** ms for one attempt, until the connection stands. */
+/** Time limit for one connection attempt. */
 const DIAL_TIMEOUT_MS = 10_000;
 
 const HINTS = ['online', 'pageshow', 'visibilitychange'] as const;
@@ -41,10 +41,9 @@ export class PageNetwork implements Network {
       dialFailed: (peer) => node.dialFailed(peer),
       attemptFailed: (attempt) => {
         node.meter.failedDials++;
-        config.logger.debug(attempt, 'a node cannot be reached');
+        config.logger.debug(attempt, 'node unreachable');
       },
-      refused: (refusal) =>
-        config.logger.warn({ ...refusal }, 'a node refuses this page, and will until that is put right'),
+      refused: (refusal) => config.logger.warn({ ...refusal }, 'node rejects this page until the cause is fixed'),
       redialCapMs: REDIAL_CAP_MS[config.isWan ? 'wan' : 'lan'],
       dialTimeoutMs: DIAL_TIMEOUT_MS,
       lateDialMs: LATE_DIAL_MS,
@@ -76,11 +75,11 @@ export class PageNetwork implements Network {
   }
 
   async listening(): Promise<never> {
-    throw notInBrowser('listening', 'nobody can connect to a page');
+    throw notInBrowser('listening', 'Pages cannot accept connections.');
   }
 
   async joinSwarm(): Promise<never> {
-    throw notInBrowser('a swarm', 'a page has WebSockets alone');
+    throw notInBrowser('a swarm', 'Pages have only WebSockets.');
   }
 
   status(): PeersStatus {

@@ -1,4 +1,7 @@
-/** Opening a store in a page: kept by the browser, connected through WebSockets, and the same store above that. */
+/**
+ * Opens a store in a browser. It is the same store as in Node, with browser storage and WebSocket connections
+ * underneath.
+ */
 import { sha256 } from '@noble/hashes/sha2.js';
 import { memoryStorage } from '../storage/memory.ts';
 import type { Config, OpenOptions } from '../node/options.ts';
@@ -18,11 +21,16 @@ import { dialInTheOpen, dialSocket } from './socket.ts';
 const randomBytes = (count: number): Uint8Array => crypto.getRandomValues(new Uint8Array(count));
 
 /**
- * Opens the store `name` of this browser, and makes it when there is none; starts to dial whom `join` names. Resolves when it can be
- * read and written; nodes may still be on their way.
+ * Opens this browser's store `name`, creating it if needed, and starts to connect to the nodes in `join`. Resolves as
+ * soon as the store can be read and written, without waiting for a connection.
  *
- * Throws `InvalidOption`, `NotInBrowser`, `NotPermitted` for interests that the token is not for; of the browser `StorageFull`, `StorageFailed`; for what the store is `ClusterMismatch`,
- * `InterestsChanged`. After a throw nothing is held.
+ * Throws:
+ * - `InvalidOption` or `NotInBrowser` for bad options.
+ * - `NotPermitted` for interests that the token does not cover.
+ * - `StorageFull` or `StorageFailed` if the browser's storage fails.
+ * - `ClusterMismatch` or `InterestsChanged` if the options conflict with the existing store.
+ *
+ * If it throws, it holds no resources.
  */
 export async function open(options: OpenOptions): Promise<Store> {
   const { name } = checkOptions(options, null);
@@ -31,7 +39,7 @@ export async function open(options: OpenOptions): Promise<Store> {
   const { config } = await configured({ ...options, token });
   const own = JSON.stringify({ token, join: join?.length === 0 ? undefined : join });
   const begin: OpenStore = async (kept, { isOpen = false, given = own, ...parts }) => {
-    // By now another tab may have been given others, or have chosen other prefixes.
+    // Another tab may have passed other connection options or chosen other prefixes in the meantime.
     const current = await configured({ ...options, ...JSON.parse(given), interests: isOpen ? undefined : interests });
     return Store.begin({ ...platformOf(current), ...parts, storage: kept });
   };
@@ -47,7 +55,7 @@ interface Configured {
 
 async function configured(options: OpenOptions): Promise<Configured> {
   const text = options.token ?? keptToken(checkOptions(options, null).name);
-  // Twenty kilobytes that only a page with a token needs.
+  // Loaded on demand: only a page with a token needs these 20 kB.
   const seal = text === undefined ? null : await import('./seal.ts');
   return { config: checkOptions(options, seal === null ? null : seal.tokenOf(text)), seal };
 }
@@ -68,17 +76,17 @@ function platformOf({ config, seal }: Configured): Omit<Platform, 'storage'> {
       return new PageNetwork({ ...parts, dial });
     },
     serve: async () => {
-      throw notInBrowser('listening', 'nobody can connect to a page');
+      throw notInBrowser('listening', 'Pages cannot accept connections.');
     },
     inspector: inspectorOf,
     backup: () => {
-      throw notInBrowser('a backup', 'the nodes that it syncs with have them; export() gives what it holds');
+      throw notInBrowser('a backup', 'Back up a node, or use export().');
     },
     createToken: () => {
-      throw notInBrowser('a new token', 'it takes the key of the cluster: ask a member');
+      throw notInBrowser('a new token', 'Create it on a member, which has the cluster key.');
     },
     exporter: () => async () => {
-      throw notInBrowser('metrics()', 'nobody can ask a page for them; status() says how it stands');
+      throw notInBrowser('metrics()', 'Use status().');
     },
     warn: (error) => console.warn(error),
   };

@@ -1,11 +1,12 @@
 /**
- * What a tab writes while it leads: its own store does it at once. Another tab may take that store at any moment, so each write is
- * kept in mind until it is durable. What is not by then is ordered from whoever leads next, and who awaits it notices nothing.
+ * The leader tab's own writes. Its store applies them immediately, but another tab may take the store at any moment. So
+ * each write is kept until it is durable. If the store is taken first, the write is sent to the next leader,
+ * transparently to the caller.
  *
- *     write ─▶ the store here ─▶ durable, with the mark that it is done: forgotten
+ *     write ─▶ the local store ─▶ durable, with its progress mark: forgotten
  *                    └─ the store is taken ─▶ an order with the same number (following.ts)
  *
- * Always true: no write is refused because another tab leads, and none is done twice.
+ * Invariant: no write is rejected because the leader changed, and none is applied twice.
  */
 import type { Dot } from '../../crdts/dot.ts';
 import type { Edit } from '../../crdts/engine.ts';
@@ -22,14 +23,14 @@ import { intentOf } from './intent.ts';
 import { isOfRole, type Order } from './tabs.ts';
 import { positions } from '../store/positions.ts';
 
-/** A write that may have to be done elsewhere. */
+/** A write that another tab may have to apply. */
 export interface Kept {
   readonly number: number;
   readonly what: readonly Edit[] | { readonly removeUnder: Path };
   readonly demand: Demand;
 }
 
-/** As another tab is told to do it, without waiting for other nodes. */
+/** Converts a kept write to an order for another tab, without waiting for replication. */
 export const orderOf = ({ number, what, demand: { operationId } }: Kept): Order => ({
   number,
   what: 'removeUnder' in what ? what : what.map(intentOf),
@@ -38,11 +39,11 @@ export const orderOf = ({ number, what, demand: { operationId } }: Kept): Order 
   operationId,
 });
 
-/** Whoever has another tab do what was not done here. */
+/** Forwards to the new leader the writes that did not become durable here. */
 export interface Successor {
-  /** In their order. Each gets a write that stands for it. */
+  /** Takes over the writes, in order. Returns a replacement `Write` for each. */
   adopt(kept: readonly Kept[]): ReadonlyMap<Kept, Write>;
-  /** For a write that is durable, when what it asked for beyond that is not known yet. */
+  /** Returns a replacement for a write that is durable but whose replication is not confirmed yet. */
   standIn(dots: readonly Dot[], demand: Demand): Write;
 }
 
@@ -50,16 +51,16 @@ export class OwnWrites implements WritingHost {
   readonly #host: WritingHost;
   readonly #demand: Demand;
   readonly #nextNumber: () => number;
-  /** The oldest first. */
+  /** Oldest first. */
   #kept: Kept[] = [];
-  /** Frames on their way to the disk, each with the last write that it has. */
+  /** Frames being committed, each with the number of its last write. */
   readonly #underWay: { readonly frame: number; readonly number: number }[] = [];
   #composing: { readonly edits: Edit[]; write: Write | undefined } | null = null;
   #end: (successor: ((kept: Kept, write: Write) => Write) | null) => void = () => {};
-  /** null: the tab is closed, and nobody does what is left. */
+  /** Resolves to null if the tab is closed, in which case the remaining writes are not forwarded. */
   readonly #successor = new Promise<((kept: Kept, write: Write) => Write) | null>((resolve) => (this.#end = resolve));
 
-  /** `demand`: of writes that come with none of their own, as the host knows it, too. */
+  /** `demand` is the default for writes that specify none. It must match the host's default. */
   constructor(host: WritingHost, demand: Demand, nextNumber: () => number) {
     this.#demand = demand;
     this.#host = host;
@@ -111,7 +112,7 @@ export class OwnWrites implements WritingHost {
     }
   }
 
-  /** `begun`: what a batch has given out before it was refused. */
+  /** `begun` returns the `Write` that a batch handed out before it was rejected. */
   #keep(
     what: Kept['what'],
     demand: Demand = this.#demand,
@@ -119,7 +120,7 @@ export class OwnWrites implements WritingHost {
     begun?: () => Write | undefined,
   ): Write {
     const kept: Kept = { number: this.#nextNumber(), what, demand };
-    // First: what is written may leave for the disk at once.
+    // Keep the write first, because it may be committed immediately.
     this.#kept.push(kept);
     let write: Write;
     try {
@@ -142,9 +143,9 @@ export class OwnWrites implements WritingHost {
     return successorOf(kept, write);
   }
 
-  // ---------------------------------------------------------------- what becomes of them
+  // ---------------------------------------------------------------- commit and handover
 
-  /** The last write that goes with this frame; undefined: none does that is not in an earlier one. */
+  /** Returns the number of the last write in this frame, or undefined if the frame has no new write. */
   committing(frame: number): number | undefined {
     const number = this.#kept.at(-1)?.number;
     if (number === undefined || number === this.#underWay.at(-1)?.number) return undefined;
@@ -152,7 +153,7 @@ export class OwnWrites implements WritingHost {
     return number;
   }
 
-  /** This frame is durable, and all before it. */
+  /** Called when this frame and all earlier ones are durable. */
   durable(frame: number): void {
     let done = 0;
     while ((this.#underWay[0]?.frame ?? Number.POSITIVE_INFINITY) <= frame) done = this.#underWay.shift()?.number ?? 0;
@@ -165,18 +166,18 @@ export class OwnWrites implements WritingHost {
     return this.#kept;
   }
 
-  /** The disk has refused what is not durable: nobody is to do it. */
+  /** Discards the kept writes after the disk has rejected them, so that no other tab applies them. */
   giveUp(): void {
     this.#kept = [];
   }
 
-  /** Another tab leads: what is not durable is done there. */
+  /** Hands the writes that are not durable to the new leader. */
   handOn(successor: Successor): void {
     const adopted = successor.adopt(this.#kept.splice(0));
     this.#end((kept, write) => adopted.get(kept) ?? successor.standIn(write.dots, kept.demand));
   }
 
-  /** The tab is closed. */
+  /** Called when the tab closes the store. */
   end(): void {
     this.#end(null);
   }

@@ -1,7 +1,9 @@
 /**
- * What an app holds in a page: one store for all tabs. It may be open in this tab or in another one, and moves between them (tab-coordinator.ts).
+ * The store object that an app uses in a browser. All tabs share one store. It is open in this tab or in another one,
+ * and moves between them (tab-coordinator.ts).
  *
- * Always true: handles, watches and sessions go on through a move. What is asked of the store besides is asked where it is.
+ * Invariant: handles, watches and sessions keep working across a move. All other calls are forwarded to the tab that
+ * has the store.
  */
 import { Handles } from '../../crdts/handles.ts';
 import { endOfPrefix, keyPrefix } from '../../crdts/path.ts';
@@ -33,30 +35,33 @@ import { inspectorBy } from './inspector.ts';
 import { PageWatch } from './page-watch.ts';
 import { type OpenStore, TabCoordinator } from './tab-coordinator.ts';
 
-/** What a store shows to those who use it. */
+/** The public members of `Store`. */
 type Shown = { readonly [Name in keyof Store]: unknown };
 
 export class PageStore extends Handles<Write> implements Shown {
   readonly #config: Config;
   readonly #at: TabCoordinator;
-  /** What people say of themselves, for all tabs. */
+  /** Carries presence messages between the tabs. */
   readonly #words: BroadcastChannel;
-  /** In a page nobody listens. */
+  /** A page does not accept connections. */
   readonly port = null;
   readonly address = null;
   readonly #pageWatches = new Set<PageWatch>();
-  /** Woken at the end. */
+  /** Called when the store closes. */
   readonly #enders = new Set<() => void>();
   #copies: { readonly key: string; readonly copies: Copies } | undefined;
   #isClosing = false;
   #closing: Promise<void> | undefined;
 
-  /** `given`: see `Whereabouts`. Resolves when it can be read and written. Throws what opening a store throws. */
+  /**
+   * Resolves when the store can be read and written. Throws the same errors as opening a store. For `given`, see
+   * `TabCoordinator`.
+   */
   static async begin(config: Config, openStore: OpenStore, given: string): Promise<PageStore> {
     const page = new PageStore(config, new TabCoordinator(config, openStore, given));
     try {
       await page.#at.begin();
-      // It is one choice for all tabs: the last one counts.
+      // All tabs share one set of interests, and the last tab to open sets it.
       if (page.#at.store === null && config.interests !== undefined) await page.hold(config.interests);
       return page;
     } catch (error) {
@@ -121,7 +126,9 @@ export class PageStore extends Handles<Write> implements Shown {
     });
   }
 
-  /** In a tab that follows: as the leader said when it was asked last, which this call does; at first nobody. */
+  /**
+   * In a follower tab, returns the leader's previous answer and requests a new one. The first call reports no holders.
+   */
   copies(key: string): Copies {
     if (this.#at.store !== null) return this.#at.store.copies(key);
     this.#at.ask<Copies>('copies', key).then(
@@ -162,11 +169,11 @@ export class PageStore extends Handles<Write> implements Shown {
     if (this.#closing === undefined) this.#words.postMessage(word);
   }
 
-  // ---------------------------------------------------------------- everything at once
+  // ---------------------------------------------------------------- backup, export and import
 
-  // oxlint-disable-next-line require-yield -- it is refused when it is read, as elsewhere
+  // oxlint-disable-next-line require-yield -- it throws on the first read, like other generators
   async *backup(): AsyncGenerator<Uint8Array, void> {
-    throw notInBrowser('a backup', 'the nodes that it syncs with have them; export() gives what it holds');
+    throw notInBrowser('a backup', 'Back up a node, or use export().');
   }
 
   async *export(options: ExportOptions = {}): AsyncGenerator<ExportedItem, void> {
@@ -192,7 +199,7 @@ export class PageStore extends Handles<Write> implements Shown {
   }
 
   async hold(prefixes: readonly string[]): Promise<void> {
-    // A list that an app has wrapped cannot be handed to another tab.
+    // Copy the array, because one that the app has wrapped in a proxy cannot be sent to another tab.
     const given = Array.isArray(prefixes) ? [...(prefixes as readonly string[])] : prefixes;
     return this.#at.wherever((store) => store.hold(given), 'hold', {}, given);
   }
@@ -212,15 +219,15 @@ export class PageStore extends Handles<Write> implements Shown {
   }
 
   async leave(): Promise<void> {
-    throw notInBrowser('leave()', 'only members leave their cluster, and a page is none: close it');
+    throw notInBrowser('leave()', 'It applies only to members. Use close().');
   }
 
   async createToken(): Promise<string> {
-    throw notInBrowser('a new token', 'it takes the key of the cluster: ask a member');
+    throw notInBrowser('a new token', 'Create it on a member, which has the cluster key.');
   }
 
   async createInvitation(): Promise<never> {
-    throw notInBrowser('an invitation', 'the node that serves the app makes it: hearsay invite --app');
+    throw notInBrowser('an invitation', 'Run hearsay invite --app on the serving node.');
   }
 
   tokens(): ListedToken[] {
@@ -235,7 +242,7 @@ export class PageStore extends Handles<Write> implements Shown {
     return this.#at.wherever((store) => store.remove(node, options), 'remove', {}, node, options);
   }
 
-  // ---------------------------------------------------------------- looking in
+  // ---------------------------------------------------------------- status and inspection
 
   status(): StoreStatus {
     return this.#at.status();
@@ -253,7 +260,7 @@ export class PageStore extends Handles<Write> implements Shown {
   }
 
   async metrics(): Promise<string> {
-    throw notInBrowser('metrics()', 'nobody can ask a page for them; status() says how it stands');
+    throw notInBrowser('metrics()', 'Use status().');
   }
 
   watchStatus({ signal }: { readonly signal?: AbortSignal | undefined } = {}): AsyncGenerator<StoreStatus, void> {
@@ -289,7 +296,7 @@ export class PageStore extends Handles<Write> implements Shown {
     return this;
   }
 
-  // ---------------------------------------------------------------- the end
+  // ---------------------------------------------------------------- closing
 
   close(): Promise<void> {
     if (!this.#isClosing) {

@@ -1,6 +1,7 @@
 /**
- * A watch that goes on when another tab comes to have the store: from the last item that it has told of, or, in the middle of a listing, from where that
- * began: what a listing does not tell is not there, so it has to be whole.
+ * A watch that survives a change of leader tab. It resumes after the last item that it delivered. If it was in the
+ * middle of a listing, it restarts the listing: a key missing from a listing counts as deleted, so a listing must be
+ * complete.
  */
 import { HearsayError } from '../../crdts/error.ts';
 import type { Watch, WatchItem, WatchOptions } from '../store/watch.ts';
@@ -14,7 +15,7 @@ export class PageWatch implements AsyncIterableIterator<WatchItem, undefined> {
   #isListing = false;
   #isOver = false;
 
-  /** `begin`: where the store is now. Throws what it throws. */
+  /** `begin` starts a watch at the store's current location. Its errors propagate. */
   constructor(begin: (options: WatchOptions) => Watch, options: WatchOptions, ended: () => void) {
     this.#ended = ended;
     this.#begin = begin;
@@ -40,7 +41,7 @@ export class PageWatch implements AsyncIterableIterator<WatchItem, undefined> {
     }
   }
 
-  /** null: it ended because the store is elsewhere. */
+  /** Returns null if the watch ended because the store moved. */
   async #next(): Promise<IteratorResult<WatchItem, undefined> | null> {
     const watch = this.#watch;
     try {

@@ -1,13 +1,14 @@
 /**
- * The primitives of cryptography (auth/primitives.ts) in a web page, in plain JavaScript: pages that came over HTTP from
- * another machine have no `crypto.subtle`. All pages have `crypto.getRandomValues`.
+ * The cryptographic primitives (auth/primitives.ts) for browsers, in plain JavaScript. Pages served over plain HTTP
+ * from another machine have no `crypto.subtle`. All pages have `crypto.getRandomValues`.
  *
- * The packages are bundled into what is published, so nobody has to install them.
+ * The libraries are bundled into the published package, so users need not install them.
  *
- * X25519 is made from the package's ladder and the numbers of RFC 7748, since the ready-made one brings Ed25519 along, which is
- * 7 kB after gzip. Each handshake computes two ladders, a few ms in all.
+ * X25519 is built from the library's Montgomery ladder and the constants of RFC 7748, because the ready-made export
+ * pulls in Ed25519, which is 7 kB gzipped. Each handshake computes two ladders, which takes a few ms in total.
  *
- * Known limit: JavaScript's integers promise no constant time. What could leak is the ephemeral key of one handshake.
+ * Known limit: JavaScript's bigints are not constant-time. A timing attack could leak the ephemeral key of one
+ * handshake.
  */
 import { chacha20poly1305 } from '@noble/ciphers/chacha.js';
 import { equalBytes } from '@noble/ciphers/utils.js';

@@ -1,15 +1,17 @@
 /**
- * Keeps the writes of a page that is closed before they are durable.
+ * Saves the writes of a page that is closed before they are durable.
  *
- * A page that is being left gets no further task, so neither a group commit nor a message to another tab is certain to happen. Committing
- * the IndexedDB transaction early is not an option: it must be able to abort when another tab has taken the store. So the tab copies its
- * pending writes to `localStorage`, which is synchronous. The tab that leads, now or at the next visit, applies the copy and removes it.
+ * A page that is unloading gets no further task, so neither a group commit nor a message to another tab is certain to
+ * happen. Committing the IndexedDB transaction early is not an option: it must be able to abort when another tab has
+ * taken the store. So the tab copies its pending writes to `localStorage`, which is synchronous. The leader tab, now or
+ * at the next visit, applies the copy and removes it.
  *
- *     pagehide, hidden, beforeunload, freeze ─▶ copy ─┬─ the page lives on, the writes become durable ─▶ this tab removes it
- *     a write in a handler of these, or in a microtask ┘└─ the page is gone ─▶ the leader applies and removes it
+ *     pagehide, hidden, beforeunload, freeze ─▶ copy ─┬─ the page survives, the writes become durable ─▶ it removes the copy
+ *     a write in such a handler, or in a microtask ─┘ └─ the page is gone ─▶ the leader applies and removes the copy
  *
- * Always true: a copy holds the numbered orders of one tab, so the leader's marks (leading.ts) keep each from being applied twice.
- * Known limit: `localStorage` holds about 5 MB for a site. If the writes do not fit, only the oldest are copied.
+ * Invariant: a copy holds the numbered orders of one tab, so the progress marks (leading.ts) prevent applying any of
+ * them twice.
+ * Known limit: `localStorage` holds about 5 MB per site. If the writes do not fit, only the oldest are copied.
  */
 import { fromByteString, toByteString } from '../../crdts/bytes.ts';
 import type { Birth } from '../storage/indexeddb/indexeddb-frames.ts';
@@ -19,7 +21,7 @@ import type { Order } from './tabs.ts';
 export interface Rescued {
   readonly tab: string;
   readonly orders: readonly Order[];
-  /** To be called once the orders are durable. */
+  /** Call this once the orders are durable. */
   readonly remove: () => void;
 }
 
@@ -31,7 +33,7 @@ export interface RescueParts {
   readonly birth: () => Birth | undefined;
   /** This tab's writes that are not known to be durable, oldest first. */
   readonly pending: () => readonly Order[];
-  /** Settles when there are none. */
+  /** Settles when no writes are pending. */
   readonly flush: () => Promise<void>;
 }
 
@@ -46,9 +48,9 @@ export class Rescue {
   readonly #parts: RescueParts;
   /** Each copy has a key of its own, so that a leader never removes a newer copy than it has applied. */
   #copyCount = 0;
-  /** One of the events is being handled. */
+  /** True while one of `EVENTS` is being handled. */
   #isLeaving = false;
-  /** Between `pagehide` and `pageshow`. */
+  /** True between `pagehide` and `pageshow`. */
   #isGone = false;
   #isScheduled = false;
 
@@ -57,7 +59,7 @@ export class Rescue {
     for (const event of EVENTS) globalThis.addEventListener?.(event, this.#onEvent, true);
   }
 
-  /** A leader may have seen a copy, and may still apply it. */
+  /** If true, a leader may have seen a copy and may still apply it. */
   get hasCopied(): boolean {
     return this.#copyCount > 0;
   }
@@ -73,7 +75,7 @@ export class Rescue {
     this.#copy();
   };
 
-  /** To be called with each write. All writes of one handler share a copy. */
+  /** Call this with each write. All writes of one event handler share a copy. */
   readonly writing = (): void => {
     if (this.#isScheduled || !(this.#isLeaving || this.#isGone)) return;
     this.#isScheduled = true;
@@ -91,7 +93,7 @@ export class Rescue {
     const count = ++this.#copyCount;
     const lines = [JSON.stringify([birth(), tab])];
     let length = 0;
-    // Without `w`: nobody is left to wait for other nodes.
+    // Omit `w`: no caller will be left to wait for replication.
     for (const { number, what, operationId } of orders) {
       const line = JSON.stringify({ number, what, operationId }, toJson);
       if ((length += line.length) > COPY_LENGTH_MAX) break;
@@ -111,13 +113,16 @@ export class Rescue {
     if (this.hasCopied) remove(this.#key);
   }
 
-  /** The store is closed in this tab. */
+  /** Called when this tab closes the store. */
   end(): void {
     for (const event of EVENTS) globalThis.removeEventListener?.(event, this.#onEvent, true);
   }
 }
 
-/** The copies that tabs other than `ownTab` have left. Removes those that are corrupt, or belong to a store that was deleted. */
+/**
+ * Returns the copies that tabs other than `ownTab` have left. Removes those that are corrupt or belong to a deleted
+ * store.
+ */
 export function rescued(name: string, birth: Birth | undefined, ownTab: string): Rescued[] {
   const prefix = prefixOf(name);
   return keys().flatMap((key) => {
@@ -134,7 +139,7 @@ export function rescued(name: string, birth: Birth | undefined, ownTab: string):
   });
 }
 
-/** None where `localStorage` is denied, or missing as in a worker. */
+/** Returns no keys if `localStorage` is denied, or missing as in a worker. */
 function keys(): string[] {
   try {
     return Object.keys(localStorage);
@@ -143,7 +148,7 @@ function keys(): string[] {
   }
 }
 
-/** False where there is no room, or no `localStorage`. */
+/** Returns false if `localStorage` is full or unavailable. */
 function put(key: string, text: string): boolean {
   try {
     localStorage.setItem(key, text);
@@ -157,7 +162,7 @@ function remove(key: string): void {
   if (keys().includes(key)) localStorage.removeItem(key);
 }
 
-/** JSON lacks the types of two fields of an `Intent`. */
+/** Encodes the two fields of an `Intent` whose types JSON lacks. */
 function toJson(this: Record<string, unknown>, field: string, value: unknown): unknown {
   if (field === 'body' && value !== undefined) return btoa(toByteString(this[field] as Uint8Array));
   return field === 'replaces' ? [...(value as Set<string>)] : value;

@@ -1,7 +1,8 @@
 /**
- * The transport of a page: connections over its own WebSocket, as transport/contract.ts promises them.
+ * The browser transport: implements transport/contract.ts over the browser's WebSocket.
  *
- * Weakness: a page hears nothing of why it could not connect. A node tells pages that it turns away in a close frame for that reason.
+ * Known limit: a browser does not tell a page why a connection attempt failed. So a node that rejects a page gives its
+ * reason in a close frame.
  */
 import { HearsayError } from '../../crdts/error.ts';
 import { CLOSE_STATUS, closed, closeText, endOf } from '../transport/close-frame.ts';
@@ -15,16 +16,16 @@ import {
   SUBPROTOCOL,
 } from '../transport/contract.ts';
 
-/** The pause after which a close that the other end does not answer is an end. */
+/** How long to wait for the peer to answer a close before treating the connection as closed. */
 const CLOSE_TIMEOUT_MS = 1_000;
 
-/** How every message of the handshake begins (transport/handshake-messages.ts), and no other. */
+/** Handshake messages (transport/handshake-messages.ts), and no others, start with these bytes. */
 const isHandshake = ([a, b, c]: Uint8Array): boolean => a === 0x68 && b === 0x73 && c === 0x6c;
 
-/** `dialSocket` for a page without a token: it is told which nodes want one. */
+/** `dialSocket` for a page without a token. It detects and reports nodes that require one. */
 export const dialInTheOpen: DialOnce = (url, opened, failed) => dialSocket(url, opened, failed, false);
 
-/** Tries once to connect; see `DialOnce`. `url`: as `syncUrl` gives it. Fails with `DialFailed`. */
+/** Makes one connection attempt (see `DialOnce`). `url` comes from `syncUrl`. Fails with `DialFailed`. */
 export function dialSocket(
   url: string,
   opened: (connection: Connection) => void,
@@ -38,13 +39,13 @@ export function dialSocket(
     return !wasOver;
   };
   const fail = (reason: string): void => {
-    if (end()) failed(new HearsayError('DialFailed', `${url} cannot be reached: ${reason}`, { url }));
+    if (end()) failed(new HearsayError('DialFailed', `Cannot reach ${url}: ${reason}`, { url }));
   };
   let socket: WebSocket;
   try {
     socket = new WebSocket(url, SUBPROTOCOL);
   } catch (error) {
-    // A page that came by https may not connect without TLS.
+    // For example, an HTTPS page may not connect without TLS.
     setTimeout(() => fail((error as Error).message), 0);
     return { cancel: end };
   }
@@ -52,8 +53,9 @@ export function dialSocket(
   socket.onopen = () => {
     if (end()) opened(new PageConnection(socket, new URL(url).host, isSealed));
   };
-  // Neither says more. Where a page's own policy forbids the address, Chromium sends the first one alone.
-  socket.onerror = socket.onclose = () => fail('the browser does not say why');
+  // Neither event gives a reason. If the page's content security policy blocks the address, Chromium fires only
+  // `error`.
+  socket.onerror = socket.onclose = () => fail('the browser gives no reason.');
   return {
     cancel() {
       if (end()) socket.close();
@@ -64,7 +66,7 @@ export function dialSocket(
 class PageConnection implements Connection {
   readonly remote: string;
   readonly #socket: WebSocket;
-  /** What `onClose` will be told; undefined while nobody has ended the connection. */
+  /** The arguments for `onClose`. Undefined until either side closes the connection. */
   #end: { readonly code: string; readonly reason: string } | undefined;
   readonly #isSealed: boolean;
   #isOver = false;
@@ -89,7 +91,7 @@ class PageConnection implements Connection {
     this.#socket.send(bytes as Uint8Array<ArrayBuffer>);
     const { bufferedAmount } = this.#socket;
     if (bufferedAmount <= BUFFER_BYTES_MAX) return;
-    const { code, reason } = closed('TooSlow', `${bufferedAmount} bytes wait for the other end to take them`);
+    const { code, reason } = closed('TooSlow', `Slow consumer: ${bufferedAmount} bytes are queued.`);
     this.close(code, reason);
   }
 
@@ -98,7 +100,7 @@ class PageConnection implements Connection {
     this.#end = { code, reason };
     this.#socket.close(CLOSE_STATUS, closeText(code, reason));
     // The browser would wait for a minute.
-    setTimeout(() => this.#over(closed('Lost', 'it did not answer')), CLOSE_TIMEOUT_MS);
+    setTimeout(() => this.#over(closed('Lost', 'No reply to close.')), CLOSE_TIMEOUT_MS);
   }
 
   #over(end: { readonly code: string; readonly reason: string }): void {
@@ -108,12 +110,12 @@ class PageConnection implements Connection {
     this.onClose(this.#end.code, this.#end.reason);
   }
 
-  /** What both ends are told is not the same. */
+  /** Closes a connection to a node that requires a token. The node and this page get different codes. */
   #refuseKey(): void {
-    this.close('KeyUnexpected', 'it has a cluster key, and this page no token');
+    this.close('KeyUnexpected', 'The page has no token for this cluster.');
     this.#end = {
       code: 'KeyRequired',
-      reason: 'it has a cluster key: this page needs a token, or the link of an invitation',
+      reason: 'The node has a cluster key. Use a token or an invitation link.',
     };
   }
 
@@ -124,7 +126,7 @@ class PageConnection implements Connection {
       if (!this.#isSealed && isHandshake(bytes)) return this.#refuseKey();
       return this.onMessage(bytes);
     }
-    const { code, reason } = closed('BadMessage', 'only binary messages are spoken, and none that long');
+    const { code, reason } = closed('BadMessage', 'Message is not binary, or is too long.');
     this.close(code, reason);
   }
 }

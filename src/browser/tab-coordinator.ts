@@ -1,10 +1,10 @@
 /**
- * Where the store of a page is. It is in one of two places, and moves between them while the app holds on to it.
+ * Tracks which tab has the store, and moves the store between two states while the app keeps using it.
  *
- *     here       this tab leads: the store is open in it (leading.ts)
- *     elsewhere  another tab leads: a copy is read here, and what is written is written there (following.ts)
+ *     here       this tab is the leader and has the store open (leading.ts)
+ *     elsewhere  another tab is the leader; this tab reads a copy and sends its writes there (following.ts)
  *
- * Always true: reads show one place or the other, never a mixture; while the store moves, they show the place that it leaves.
+ * Invariant: reads show one location or the other, never a mixture. During a move they show the old location.
  */
 import { HearsayError } from '../../crdts/error.ts';
 import type { Storage } from '../storage/contract.ts';
@@ -38,14 +38,14 @@ import {
   type ToLeader,
 } from './tabs.ts';
 
-/** Opens the store itself, over a storage that it takes over. */
+/** Opens the underlying store, which takes ownership of `storage`. */
 export type OpenStore = (
   storage: Storage,
   parts: Pick<Platform, 'hosted' | 'memory'> &
     Partial<Pick<Platform, 'warn'>> & {
-      /** This page has had it open before, here or in another tab. */
+      /** True if this page has already opened the store, here or through another tab. */
       readonly isOpen?: boolean;
-      /** What an app has given last, in whichever tab: see `Whereabouts`. Default: what this one was given. */
+      /** The latest connection options from any tab (see `TabCoordinator`). Defaults to this tab's own. */
       readonly given?: string;
     },
 ) => Promise<Store>;
@@ -64,10 +64,10 @@ interface Elsewhere {
 }
 
 export class TabCoordinator {
-  /** What handles write to, wherever the store is. */
+  /** The host for handles, wherever the store is. */
   readonly host = new MovingHost();
   readonly emitter = new Emitter<StoreEvents>();
-  /** Told what people elsewhere say of themselves. */
+  /** Called with each presence message that the store receives. */
   hear: (word: PresenceWord) => void = () => {};
   readonly #config: Config;
   readonly #openStore: OpenStore;
@@ -77,29 +77,29 @@ export class TabCoordinator {
   /** Idle while this tab leads. */
   readonly #following: Following;
   readonly #rescue: Rescue;
-  /** Of the last time that this tab led. It has writes until they are durable or handed to `#following`. */
+  /** This tab's writes from its last term as leader. It keeps them until they are durable or handed to `#following`. */
   #own: OwnWrites | undefined;
   #here: Here | null = null;
   #elsewhere: Elsewhere | null = null;
-  /** One move after the other. */
+  /** Serialises the moves. */
   #moving: Promise<void> = Promise.resolve();
   #leader = '';
-  /** How often this tab has come to lead. */
+  /** Number of times this tab has become the leader. */
   #terms = 0;
-  /** As the leader told it last. */
+  /** As last reported by the leader. */
   #status: StoreStatus | undefined;
   /** The number of this tab's last write that `#status` includes. */
   #applied = 0;
   #heardStatus: (() => void) | undefined;
-  /** The store stays where it is: this tab has nothing left to be done. */
+  /** True once this tab has no work left and is closing. The store does not move after that. */
   #isOver = false;
   #failure: HearsayError | undefined;
-  /** Last, in whichever tab; until this one has begun, perhaps without its own. */
+  /** The latest connection options from any tab. Until `begin` finishes, they may not include this tab's own. */
   #given: string;
 
   /**
-   * `given`: the token and the nodes to join, as options of `open` in JSON; without those that this tab was not given. They are one choice for all
-   * tabs: the last one counts.
+   * `given` holds the connection options: the `token` and `join` options of `open` as JSON, omitting those that this
+   * tab did not pass. All tabs share one set, and the last value passed wins.
    */
   constructor(config: Config, openStore: OpenStore, given: string) {
     this.#given = given;
@@ -125,7 +125,7 @@ export class TabCoordinator {
       tab: this.#tab,
       birth: () => (this.#here?.leading ?? this.#elsewhere?.mirror)?.birth,
       pending: () => {
-        // The leader gets them sooner by message, where the browser still delivers one.
+        // A message reaches the leader sooner, if the browser still delivers it.
         this.#following.sendOutbox();
         return this.#failure === undefined ? [...(this.#own?.kept.map(orderOf) ?? []), ...this.#following.orders] : [];
       },
@@ -135,48 +135,48 @@ export class TabCoordinator {
     for (const event of MOMENTS) globalThis.addEventListener?.(event, this.#onMoment, true);
   }
 
-  /** Resolves when the store can be read and written. Throws what opening a store throws. */
+  /** Resolves when the store can be read and written. Throws the same errors as opening a store. */
   async begin(): Promise<void> {
     const given = this.#given;
     await this.#election.begin();
     await this.#moving;
-    // Whoever leads says how the store stands; when he does not, this tab comes to lead.
+    // Wait for the leader's status. If none arrives, this tab becomes the leader.
     while (!this.#hasBegun && this.#failure === undefined)
       await new Promise<void>((resolve) => (this.#heardStatus = resolve));
     if (this.#failure !== undefined) throw this.#failure;
-    // Also where this tab leads by now.
+    // This also works if this tab has become the leader.
     await this.#following.ask('give', given);
   }
 
-  /** It can be read, and says how it stands. */
+  /** True once the store can be read and has a status. */
   get #hasBegun(): boolean {
     return this.#here !== null || (this.host.current !== undefined && this.#status !== undefined);
   }
 
-  /** The store, where it is open in this tab. */
+  /** The store if it is open in this tab, otherwise null. */
   get store(): Store | null {
     return this.#here?.store ?? null;
   }
 
-  /** The same, for what only it can do: throws where there is none, or not any more. */
+  /** Like `store`, but throws if the store is not open in this tab or has been closed. */
   open(): Store {
     if (this.#here === null || this.host.isClosed) throw this.#failure ?? closed();
     return this.#here.store;
   }
 
-  /** What is read here while another tab leads. */
+  /** The mirror and its watches while another tab leads, otherwise null. */
   get elsewhere(): Elsewhere | null {
     return this.#elsewhere;
   }
 
   readonly #onMoment = ({ type }: Event): void => {
-    // Also when it is alone: one that is opened later would wait for it.
+    // Resign even if this is the only tab, because a tab opened later would wait for it.
     if (type === 'freeze') this.#election.freeze();
     else if (type === 'resume') this.#election.resume();
     else if (this.#here?.leading.hasFollowers === false)
-      // A phone ends a page that is hidden without a word. Of one that is left, Firefox sends nothing any more behind `beforeunload`.
+      // Phones kill hidden pages without notice. Firefox sends nothing from a page after `beforeunload`.
       this.#here.node.setAway(type !== 'visibilitychange' || document.hidden);
-    // It may be closed, or kept for going back: another one is to lead, if there is any.
+    // The page may be closed or put in the back/forward cache, so let another tab lead.
     else if (type === 'pagehide' && this.#here !== null) this.#election.yield();
   };
 
@@ -194,9 +194,12 @@ export class TabCoordinator {
     return this.#moving;
   }
 
-  /** The store has failed, for all tabs: until the app opens it again, this one does nothing with it, and keeps it from nobody. */
+  /**
+   * Handles a failure of the store, which affects all tabs. This tab releases the store and stops using it until the
+   * app reopens it.
+   */
   #failed(error: HearsayError): void {
-    // Another tab has taken the store: this one follows.
+    // Another tab has taken the store, so this one becomes a follower.
     if (isTaken(error)) return this.#election.yield();
     if (this.#failure !== undefined) return;
     this.#failure = error;
@@ -208,7 +211,9 @@ export class TabCoordinator {
     this.emitter.emit('error', error);
   }
 
-  /** Throws `StorageLocked` when another tab takes the store meanwhile: then all stays as it was. */
+  /**
+   * Opens the store in this tab. Throws `StorageLocked`, and changes nothing, if another tab takes it in the meantime.
+   */
   async #moveHere(): Promise<void> {
     const { name, durability, interests } = this.#config;
     const leader = `${this.#tab} ${++this.#terms}`;
@@ -216,7 +221,7 @@ export class TabCoordinator {
     let lose = (_: HearsayError): void => {};
     const taken = new Promise<never>((_, reject) => (lose = reject));
     taken.catch(() => {});
-    // A large store takes longer than the others wait for a leader who is silent.
+    // Keep answering: opening a large store takes longer than the other tabs wait for a silent leader.
     const coming = leaderChannel(name, ({ type }) => {
       if (type === 'who') soon(() => coming.send({ type: 'comes', leader }));
     });
@@ -224,7 +229,7 @@ export class TabCoordinator {
     let storage: IndexedDbStorage;
     let store: Store;
     let given: string;
-    // Writes that an earlier page has left are for the prefixes that it held: this page chooses its own after them.
+    // Writes left by an earlier page are for the prefixes that it held. Apply them before this page sets its own.
     let isHoldingLater: boolean;
     try {
       storage = await openIndexedDb({
@@ -257,7 +262,8 @@ export class TabCoordinator {
     const { host, node } = made as Required<typeof made>;
     store.on('stranger', (sighting) => this.emitter.emit('stranger', sighting));
     store.on('left', () => this.emitter.emit('left'));
-    // From elsewhere, from here, or from another tab: then this one has it twice, which its reader notices.
+    // The message may come from a peer, this tab or another tab. In the last case it is delivered twice, and `Presence`
+    // drops the duplicate.
     store.on('presence', (word) => this.hear(word));
     if (this.emitter.count('status') > 0) store.on('status', this.tellStatus);
     const own = (made.own = new OwnWrites(host, this.#config.consistency, this.#following.nextNumber));
@@ -265,17 +271,18 @@ export class TabCoordinator {
     const leading = (made.leading = new Leading({ ...parts, given: () => this.#given }));
     this.#leader = leader;
     const before = this.#elsewhere;
-    // What this tab has ordered is done by itself now, as for any other tab; meanwhile the mirror shows it.
+    // This tab applies its own pending orders like those of any other tab. Until then, reads use the mirror.
     this.#following.repeat();
     try {
       await leading.recover();
       if (isHoldingLater && interests !== undefined) await store.hold(interests);
       do {
         while (this.#following.isBusy) await Promise.race([this.#following.flush(), taken]);
-        // Another tab may have taken the store since, and done what this one has ordered: then it is not in what was opened here.
+        // Another tab may have taken the store and applied those orders. They would then be missing from the store
+        // opened here.
         await leading.contest();
       } while (this.#following.isBusy);
-      // Here, or in the tab that led: that may be told only now.
+      // The store failed here or in the former leader, whose report may only just have arrived.
       if (this.#failure !== undefined) throw this.#failure;
     } catch (error) {
       if (isTaken(error)) leading.taken();
@@ -291,11 +298,11 @@ export class TabCoordinator {
     before?.mirror.close();
     leading.arrived();
     this.tellStatus();
-    // Whoever led before has told of others only now.
+    // The former leader reported newer connection options while the store was opening.
     if (given !== this.#given) this.#election.yield();
   }
 
-  /** A tab was given this. Where it is news, the store is opened anew, here or in another tab. */
+  /** Merges a tab's connection options. If they change anything, the store is reopened, here or in another tab. */
   readonly #give = (given: string): void => {
     const all = JSON.stringify({ ...JSON.parse(this.#given), ...JSON.parse(given) });
     if (all === this.#given) return;
@@ -304,7 +311,7 @@ export class TabCoordinator {
   };
 
   async #moveElsewhere(): Promise<void> {
-    // It was to come here, and another tab was faster.
+    // Already set if this tab tried to become the leader and another tab was faster.
     if (this.#elsewhere === null) await this.#leave(this.#here);
     this.#channel.send({ type: 'who', tab: this.#tab });
   }
@@ -321,7 +328,7 @@ export class TabCoordinator {
       watches.batchClosed(paths);
     });
     const watches = new Watches({ atBatchClose: (callback) => callback(DURABLE) }, watchedIn(mirror));
-    // Until whoever leads next says how it stands.
+    // Use this status until the next leader reports one.
     if (before !== null) this.#status = before.store.status();
     this.#here = null;
     this.#elsewhere = { mirror, watches };
@@ -329,7 +336,8 @@ export class TabCoordinator {
       following.hold();
       following.changed(before.host);
       this.host.current = following;
-      // Another tab may have the store already: then what was under way is done there. What the disk has refused is refused.
+      // If another tab has already taken the store, it applies the pending writes. Writes that the disk rejected stay
+      // rejected.
       await before.store.flush().catch((error: unknown) => isTaken(error) || before.own.giveUp());
       before.own.handOn(following);
     }
@@ -353,7 +361,7 @@ export class TabCoordinator {
     if (this.#failure !== undefined) return;
     const isOwn = message.leader.startsWith(this.#tab);
     if (message.type === 'free') {
-      // Who gives up leading leaves it to others; and who does not lead has nothing to give up.
+      // Ignore this tab's own resignation, and that of a tab that is not the current leader.
       if (isOwn || (this.#leader !== '' && message.leader !== this.#leader)) return;
       if (message.failure === undefined || this.#leader === '' || isOutdated(message.failure))
         return this.#election.free();
@@ -401,19 +409,19 @@ export class TabCoordinator {
   }
 
   #catchUp({ mirror }: Elsewhere): void {
-    // With the next word of the leader it is tried again.
+    // The leader's next message triggers a retry.
     mirror.catchUp().catch((error: unknown) => isCleared(error) && this.#failed(error));
   }
 
-  /** Has whoever has the store do something. */
+  /** Calls a method on the leader tab. */
   ask<Answer>(method: string, ...values: readonly unknown[]): Promise<Answer> {
     if (this.#elsewhere === null) return Promise.reject(this.#failure ?? closed());
     return this.#following.ask(method, ...values) as Promise<Answer>;
   }
 
   /**
-   * Has the store do something where it is: here, or in the tab that leads, which gets `method`, the `values` and the options. When the store moves
-   * while somebody waits, it is asked again there.
+   * Runs an operation wherever the store is. Calls `here` if it is in this tab. Otherwise sends `method`, `values` and
+   * the options to the leader. If the store moves during the call, retries at the new location.
    */
   async wherever<Answer>(
     here: (store: Store, options: SyncedOptions) => Promise<Answer>,
@@ -437,7 +445,7 @@ export class TabCoordinator {
     }
   }
 
-  /** Wherever the store goes meanwhile. Rejects with what the disk has refused. */
+  /** Resolves when this tab's writes are durable, even if the store moves. Rejects if the disk rejects a write. */
   async flush(): Promise<void> {
     for (let moving; moving !== this.#moving || this.#following.isBusy; ) {
       moving = this.#moving;
@@ -449,7 +457,7 @@ export class TabCoordinator {
     if (this.#failure !== undefined) throw this.#failure;
   }
 
-  // ---------------------------------------------------------------- how it stands, and the end
+  // ---------------------------------------------------------------- status and closing
 
   status(): StoreStatus {
     if (this.#here !== null) return this.#here.store.status();
@@ -469,8 +477,8 @@ export class TabCoordinator {
   }
 
   /**
-   * What was written here is durable before another tab is left alone with it. The one that leads may be closed as well: so until then
-   * this one may still come to lead.
+   * Waits until this tab's writes are durable, and then closes. The leader may be closing too, so this tab stays in the
+   * election until then.
    */
   async close(): Promise<void> {
     for (const event of MOMENTS) globalThis.removeEventListener?.(event, this.#onMoment, true);
@@ -478,7 +486,7 @@ export class TabCoordinator {
     try {
       await this.flush();
     } catch (error) {
-      // What was lost long ago was told long ago.
+      // An earlier failure has already been reported.
       if (!hadFailed) throw error;
     } finally {
       this.#isOver = true;
@@ -489,13 +497,13 @@ export class TabCoordinator {
   async #end(): Promise<void> {
     const { store, own, leading } = this.#here ?? {};
     this.#rescue.end();
-    // The mark keeps a copy of this tab's writes from being applied again.
+    // The progress mark prevents a copy of this tab's writes from being applied again.
     const keepsMark = this.#rescue.hasCopied;
     if (!keepsMark) leading?.forgetOwn();
     try {
       await store?.close();
     } catch (error) {
-      // Then another tab has it already, with all that was written here.
+      // Another tab has already taken the store, with everything written here.
       if (!isTaken(error)) throw error;
     } finally {
       leading?.end();
@@ -512,11 +520,11 @@ export class TabCoordinator {
 }
 
 /**
- * Browsers say so before they freeze a tab, and when it goes on; before one is left; and when it is hidden or shown. The first two do not bubble:
- * they are captured.
+ * Browsers fire these events when a tab is frozen or resumed, before it unloads, and when it is hidden or shown. The
+ * first two do not bubble, so the listeners capture.
  */
 const MOMENTS = ['freeze', 'resume', 'pagehide', 'visibilitychange', 'beforeunload'] as const;
 
-/** Another tab has the store. */
+/** Returns true if the error means that another tab has the store. */
 const isTaken = (error: unknown): error is HearsayError =>
   error instanceof HearsayError && error.code === 'StorageLocked';

@@ -1,11 +1,11 @@
 /**
- * What the tabs of one store say to each other. One of them *leads*: it has the store, and the connections. The others follow: they
- * read a copy, and have the leader write.
+ * The messages between the tabs that share a store. The *leader* tab has the store and the connections. The other tabs
+ * are *followers*: they read a copy and send their writes to the leader.
  *
- *     a tab      → leader    who leads? · write this · do this
- *     the leader → all       it comes to lead · it leads · frames of the log, as they become durable · answers · it gives up leading
+ *     follower → leader    who leads? · apply these writes · call this method · goodbye
+ *     leader → all         opening the store · status · durable log frames · answers · resigning
  *
- * Two channels, so that what is for the leader is not read by everybody.
+ * There are two channels, so that followers do not receive the messages meant for the leader.
  */
 import { HearsayError } from '../../crdts/error.ts';
 import type { Dot } from '../../crdts/dot.ts';
@@ -15,7 +15,10 @@ import type { Level } from '../quorum/levels.ts';
 import type { StoreStatus } from '../store/store.ts';
 import type { Intent } from './intent.ts';
 
-/** One write of a tab. They are numbered, so that none is done twice when the leader changes. */
+/**
+ * An order is one write that a tab sends to the leader. Orders are numbered, so that none is applied twice when the
+ * leader changes.
+ */
 export interface Order {
   readonly number: number;
   readonly what: readonly Intent[] | { readonly removeUnder: Path };
@@ -32,7 +35,7 @@ export interface Told {
 
 export type Done = { readonly number: number } & (
   | { readonly dots: readonly Dot[]; readonly acknowledged: readonly string[] }
-  /** An earlier leader has done it, and could not say so any more. */
+  /** An earlier leader applied the order but could not reply. */
   | { readonly isRepeated: true }
   | { readonly error: Told }
 );
@@ -43,23 +46,25 @@ export type ToLeader = { readonly tab: string } & (
   | { readonly type: 'who' }
   | { readonly type: 'write'; readonly orders: readonly Order[] }
   | { readonly type: 'ask'; readonly question: Question }
-  /** `keepsMark`: a copy of its writes may still be found (rescue.ts). */
+  /**
+   * `keepsMark` is true if a copy of the tab's writes may still be found (rescue.ts), so its progress mark must stay.
+   */
   | { readonly type: 'bye'; readonly keepsMark?: boolean }
 );
 
-/** `leader`: another one each time that a tab comes to lead. It begins with the tab's name. */
+/** `leader` identifies one term of leadership. It starts with the tab's name. */
 export type FromLeader = {
   readonly leader: string;
-} /** It is opening the store, which can take a while: nobody else need do so. */ & (
+} /** `comes`: this tab is opening the store, which may be slow. */ & (
   | { readonly type: 'comes' }
   | {
       readonly type: 'leads';
       readonly last: number;
       readonly memberCount: number | null;
       readonly status: StoreStatus;
-      /** What an app has given last, in whichever tab: see `Whereabouts`. Absent from a page of an earlier version. */
+      /** The latest connection options from any tab (see `TabCoordinator`). Earlier versions omit it. */
       readonly given?: string;
-      /** By tab, the number of its last order that `status` includes. Absent from a page of an earlier version. */
+      /** For each tab, the number of its last order that `status` includes. Earlier versions omit it. */
       readonly applied?: ReadonlyMap<string, number | undefined>;
     }
   | { readonly type: 'frames'; readonly frames: readonly Pick<Frame, 'number' | 'bytes'>[] }
@@ -70,10 +75,10 @@ export type FromLeader = {
       readonly id: number;
       readonly value?: unknown;
       readonly error?: Told;
-      /** As with *done*: the frame up to which whoever asked is to have read before he goes on. */
+      /** As in `done`: the frame that the calling tab must have read before it continues. */
       readonly last?: number;
     }
-  /** Where the store has failed it has done so for all. */
+  /** The leader resigns. A `failure` of the store applies to all tabs. */
   | { readonly type: 'free'; readonly failure: Told | undefined }
 );
 
@@ -88,7 +93,7 @@ export class Channel<Sent, Received> {
     this.#in.onmessage = ({ data }) => receive(data as Received);
   }
 
-  /** Who has closed it says nothing more: what was under way may still come to an end, and want to tell. */
+  /** Does nothing after `close`, because operations in flight may still finish and try to reply. */
   send(message: Sent): void {
     if (!this.#isClosed) this.#out.postMessage(message);
   }
@@ -113,7 +118,7 @@ export function toldOf(error: unknown): Told {
   return { code, message, facts: plain(facts) as Told['facts'] };
 }
 
-/** What was given to a call may be among the facts: anything at all. */
+/** Makes the facts cloneable. They may include a call's arguments, which can be of any type. */
 function plain(facts: unknown): unknown {
   try {
     return JSON.parse(JSON.stringify(facts));
@@ -122,13 +127,16 @@ function plain(facts: unknown): unknown {
   }
 }
 
-/** The store is not this tab's any more, or is being closed here. Another tab has it, or will: that is no answer to anybody. */
+/**
+ * Returns true if this tab has lost the store or is closing it. Another tab has it or will take it, so the request is
+ * retried there.
+ */
 export const isOfRole = (error: unknown): error is HearsayError =>
   error instanceof HearsayError && (error.code === 'StorageLocked' || error.code === 'StorageClosed');
 
 /**
- * The tab that led is of an earlier version than the store, which one that was loaded later has upgraded: that one may lead. The first versions said so
- * in the browser's words.
+ * Returns true if the former leader failed because a newer tab upgraded the store's format. The newer tab may then
+ * lead. The first versions reported this only in the browser's own error text.
  */
 export const isOutdated = ({ code, message }: Told): boolean =>
   code === 'FormatTooNew' || / failed \(.*\bversion\b/.test(message);
