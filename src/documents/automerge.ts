@@ -1,11 +1,12 @@
 /**
- * Automerge documents in a store: `hearsay/automerge`.
+ * `hearsay/automerge`: Automerge documents in a store.
  *
  *     const note = document<Note>(store, 'note');
  *     note.change((draft) => { draft.title = 'Tea'; });
  *     note.subscribe((value) => console.log(value.title));
  *
- * `note.value` is a document of Automerge: its history, cursors, marks and conflicts are had by Automerge's own functions.
+ * `note.value` is an ordinary Automerge document. Use Automerge's own functions for its history, cursors, marks and
+ * conflicts.
  */
 import * as Automerge from '@automerge/automerge';
 import { DocumentLog } from '../../crdts/document-log.ts';
@@ -18,15 +19,20 @@ import type { DocumentStore } from './library.ts';
 const KIND = 'automerge';
 
 export interface DocumentEvents<T> {
-  /** Somebody has deleted it. Who changes it here brings all of it back: an app may rather close it. */
+  /** The document was deleted. A further local change restores all of it, so an app may prefer to close it. */
   deleted: [];
-  /** It has changed, here or elsewhere. */
+  /** The document changed, locally or on another replica. */
   change: [value: Automerge.Doc<T>];
-  /** A change could not be stored, or a stored one not be read. Without a listener the console has it. */
+  /**
+   * A change could not be stored, or a stored change could not be read. Without a listener, the error goes to the
+   * console.
+   */
   error: [error: Error];
 }
 
-/** The document under `key`, with all that the store has of it. Close it when nobody looks at it any more. */
+/**
+ * Opens the document under `key` and loads everything that the store has of it. Close it when it is no longer needed.
+ */
 export const document = <T = Record<string, unknown>>(store: DocumentStore, key: string): AutomergeDocument<T> =>
   new AutomergeDocument<T>(store, key);
 
@@ -50,7 +56,7 @@ export class AutomergeDocument<T> {
     this.#keeper = new Keeper(store, key, KIND, this.#library, (error) => queueMicrotask(() => this.#failed(error)));
   }
 
-  /** A listener that changes it lets others see the newest value last. */
+  /** Emits `change`. If a listener changes the document, the other listeners still see the newest value last. */
   #tell(): void {
     this.#isNews = true;
     if (this.#isTelling) return;
@@ -67,20 +73,23 @@ export class AutomergeDocument<T> {
     else console.warn(`hearsay: document ${this.key}:`, error);
   }
 
-  /** As it is now; it never changes, `change` makes another. */
+  /** The current document. It is immutable: `change` creates a new one. */
   get value(): Automerge.Doc<T> {
     return this.#library.doc;
   }
 
-  /** As `Automerge.change`, and stored. Returns the new value. */
+  /** Applies a change like `Automerge.change`, and stores it. Returns the new value. */
   change(make: Automerge.ChangeFn<T>, options: Automerge.ChangeOptions<T> = {}): Automerge.Doc<T> {
     return this.update((doc) => Automerge.change(doc, options, make));
   }
 
-  /** For all else that Automerge can do to a document: `note.update((doc) => Automerge.merge(doc, other))`. */
+  /**
+   * Applies any other Automerge operation and stores the result: `note.update((doc) => Automerge.merge(doc, other))`.
+   * Throws `StorageClosed` after `close`.
+   */
   update(make: (doc: Automerge.Doc<T>) => Automerge.Doc<T>): Automerge.Doc<T> {
     if (this.#keeper.isClosed)
-      throw new HearsayError('StorageClosed', `the document ${this.key} is closed: open it again`);
+      throw new HearsayError('StorageClosed', `Document ${this.key} is closed. Open it again.`);
     const before = this.value;
     this.#library.update(make);
     if (this.value !== before) {
@@ -91,8 +100,8 @@ export class AutomergeDocument<T> {
   }
 
   /**
-   * Gives an empty document its first content. Returns false, and does nothing, if the document is not empty. Devices that seed equal content
-   * concurrently end up with one copy, so their later edits merge in the same lists and maps.
+   * Gives an empty document its initial content. Returns false, and does nothing, if the document is not empty. Devices
+   * that seed equal content concurrently end up with one copy, so their later edits merge in the same lists and maps.
    */
   seed(content: T & object): boolean {
     if (Automerge.getHeads(this.value).length > 0 || !this.#keeper.isEmpty) return false;
@@ -100,7 +109,7 @@ export class AutomergeDocument<T> {
     return true;
   }
 
-  /** Calls back with each new value, from here or elsewhere. Returns what ends it. */
+  /** Calls `listener` with each new value, after local and remote changes. Returns a function that unsubscribes. */
   subscribe(listener: (value: Automerge.Doc<T>) => void): () => void {
     this.on('change', listener);
     return () => this.off('change', listener);
@@ -121,7 +130,7 @@ export class AutomergeDocument<T> {
     return this.#keeper.saved();
   }
 
-  /** Writes what is not written yet, and follows no more. The value stays. Idempotent. */
+  /** Writes any unsaved changes and stops following the store. `value` remains readable. Idempotent. */
   close(): void {
     this.#keeper.close();
   }

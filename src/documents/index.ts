@@ -1,6 +1,6 @@
 /**
- * `hearsay/documents`: documents of any library that gives its changes as bytes. `hearsay/yjs` and `hearsay/automerge` are made of it; for another
- * library, write a `Library`, and give it to a `Keeper`.
+ * `hearsay/documents`: stores the documents of any library that exposes its changes as bytes. `hearsay/yjs` and
+ * `hearsay/automerge` are built on it. To support another library, implement `Library` and pass it to a `Keeper`.
  */
 export { Keeper } from './keeper.ts';
 export type { DocumentStore, Library, Rest } from './library.ts';

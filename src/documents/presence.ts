@@ -1,16 +1,18 @@
 /**
- * Who else is there: `hearsay/presence`. Names, colours and cursors beside a key: everybody sees them who holds the key, at once, and nobody stores
- * them. Whoever is gone is gone from the others' screens within seconds, also when his machine has lost its power.
+ * `hearsay/presence`: shows who else is using a key, with ephemeral state such as names, colours and cursors. Every
+ * replica that holds the key receives the state immediately, and none stores it. A participant that leaves disappears
+ * within seconds, even if its machine loses power.
  *
  *     const here = presence<Cursor>(store, 'note');
  *     here.set({ name: 'Ann', at: 12 });
  *     here.subscribe((others) => draw([...others.values()]));
  *
- * Each says so again every few seconds. Who comes later is told at once: he begins with a word that says nothing, and whoever hears of somebody new
- * repeats what he has said. What was said by nobody for a while is forgotten.
+ * Each participant repeats its state every few seconds. A newcomer starts with an empty message. Participants repeat
+ * their state when they hear from an unknown one, so the newcomer learns it immediately.
  *
- * Browsers run the timers of a hidden tab once a minute, but still deliver its messages. So a participant that is overdue is probed, and one that
- * receives anything while it is overdue itself repeats its state. Only unanswered probes remove a participant, not elapsed time.
+ * Browsers run the timers of a hidden tab once a minute, but still deliver its messages. So a participant that is
+ * overdue is probed, and one that receives anything while it is overdue itself repeats its state. Only unanswered
+ * probes remove a participant, not elapsed time.
  */
 import { fromByteString, toByteString } from '../../crdts/bytes.ts';
 import { HearsayError } from '../../crdts/error.ts';
@@ -21,7 +23,7 @@ import { idle, type Timer } from '../system/timers.ts';
 import { PRESENCE_BYTES_MAX } from '../protocol/messages.ts';
 import type { PresenceWord } from '../protocol/terms.ts';
 
-/** What `open` gives, in Node and in a page. */
+/** The part of a store that presence needs. The result of `open` satisfies it, in Node and in browsers. */
 export interface PresenceStore {
   share(word: PresenceWord): void;
   on(name: 'presence', listener: (word: PresenceWord) => void): unknown;
@@ -31,19 +33,20 @@ export interface PresenceStore {
 }
 
 const AGAIN_MS = 3_000;
-/** Silence for this long starts the probes, one with each tick. */
+/** After this much silence, a participant is probed once per tick. */
 const OVERDUE_MS = 4_000;
 /** A participant is gone one tick after this many probes: 10 to 13 s after its last message. */
 const PROBES_MAX = 2;
-/** More than any screen shows: whoever makes up others cannot fill the memory. */
+/** More than any screen shows. The limit stops a peer from filling memory with invented participants. */
 const OTHERS_MAX = 1_000;
-/** A page that is left, and gone back to, is not closed. */
+/** A page that the user leaves and returns to is not closed, so these events withdraw and restore its state. */
 const MOMENTS = ['pagehide', 'pageshow'] as const;
-/** A mouse moves more often than anybody can see. */
+/** Minimum interval between messages. A mouse moves more often than a user can see. */
 const PACE_MS = 30;
 
 export type Others<T> = ReadonlyMap<string, T>;
 
+/** Joins the participants of `key`. Call `set` on the result to become visible, and `close` to leave. */
 export const presence = <T extends Storable<T> = Value>(store: PresenceStore, key: string): Presence<T> =>
   new Presence<T>(store, key);
 
@@ -52,12 +55,12 @@ interface Other<T> {
   readonly body: Uint8Array;
   readonly number: number;
   readonly heardMs: number;
-  /** Probes sent since then. */
+  /** Probes sent since `heardMs`. */
   probes: number;
 }
 
 export class Presence<T extends Storable<T> = Value> {
-  /** By which the others know this one. */
+  /** This participant's key in the `others` of other participants. */
   readonly id: string;
   readonly #store: PresenceStore;
   readonly #path: Uint8Array;
@@ -71,7 +74,10 @@ export class Presence<T extends Storable<T> = Value> {
   #later: Timer | undefined;
   #isClosed = false;
 
-  /** `topic`: of whom it is, where others say something else beside the same key. Throws `InvalidValue` and `PathTooLong` for what is no key. */
+  /**
+   * `topic` separates independent kinds of presence on the same key. Throws `InvalidValue` or `PathTooLong` for an
+   * invalid key.
+   */
   constructor(store: PresenceStore, key: string, topic = '') {
     this.#store = store;
     this.#path = fromByteString(keyPrefix(key) + topic);
@@ -81,11 +87,11 @@ export class Presence<T extends Storable<T> = Value> {
     for (const event of MOMENTS) globalThis.addEventListener?.(event, this.#onMoment);
     this.#timer = idle(setInterval(() => this.#tick(), AGAIN_MS));
     this.#say();
-    // What is said first need not wait for that.
+    // The initial empty message must not delay the first `set`.
     this.#saidMs = Number.NEGATIVE_INFINITY;
   }
 
-  /** Those who are there besides, by their ids. */
+  /** The states of the other participants, by id. */
   get others(): Others<T> {
     return new Map(Array.from(this.#others, ([id, { value }]) => [id, value]));
   }
@@ -96,12 +102,15 @@ export class Presence<T extends Storable<T> = Value> {
     if (this.#body !== null) this.#say(type === 'pagehide' ? null : this.#body);
   };
 
-  /** What the others are to see; nothing once it is closed. Throws `InvalidValue`, and `ValueTooLarge` beyond 4 KiB. */
+  /**
+   * Sets the state that the other participants see. Does nothing after `close`. Throws `InvalidValue`, or
+   * `ValueTooLarge` above 4 KiB.
+   */
   set(value: T): void {
     if (this.#isClosed) return;
     const body = encodeValue(value as Value);
     if (body.length > PRESENCE_BYTES_MAX) {
-      const text = `what one says of himself has at most ${PRESENCE_BYTES_MAX} bytes: put the rest into the store`;
+      const text = `Presence is limited to ${PRESENCE_BYTES_MAX} bytes. Put larger data in the store.`;
       throw new HearsayError('ValueTooLarge', text, { limit: PRESENCE_BYTES_MAX });
     }
     this.#body = body;
@@ -110,7 +119,7 @@ export class Presence<T extends Storable<T> = Value> {
     else this.#later ??= setTimeout(() => this.#say(), waitMs);
   }
 
-  /** The others see nobody here any more. */
+  /** Withdraws this participant's state, so that the others stop seeing it. */
   clear(): void {
     if (this.#body === null) return;
     this.#body = null;
@@ -161,7 +170,7 @@ export class Presence<T extends Storable<T> = Value> {
     try {
       value = decodeValue(body) as T;
     } catch {
-      // Whoever says that is of a later version, or lies.
+      // The sender runs a later version or sent invalid data.
       return;
     }
     this.#others.set(id, { value, body, number, heardMs, probes: 0 });
@@ -174,19 +183,21 @@ export class Presence<T extends Storable<T> = Value> {
       try {
         listener(others);
       } catch (error) {
-        // Others say what they like, and the store hears it first.
-        console.error('a listener of hearsay/presence has failed:', error);
+        // A remote value can make a listener throw. Do not let that propagate into the store.
+        console.error('A hearsay/presence listener failed:', error);
       }
     }
   }
 
-  /** Calls back whenever somebody comes, says something, or has gone. Returns what ends it. */
+  /**
+   * Calls `listener` whenever a participant joins, changes its state or leaves. Returns a function that unsubscribes.
+   */
   subscribe(listener: (others: Others<T>) => void): () => void {
     this.#listeners.add(listener);
     return () => void this.#listeners.delete(listener);
   }
 
-  /** Says that nobody is here any more, and listens no more. Idempotent; so does closing the store. */
+  /** Withdraws this participant's state and stops listening. Idempotent. Closing the store also calls this. */
   close(): void {
     this.clear();
     this.#isClosed = true;

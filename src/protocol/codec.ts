@@ -1,11 +1,13 @@
 /**
- * Messages as bytes: each a flat msgpack tuple: the code of its type, its number on the link, then its items.
+ * Encodes and decodes messages. Each is a flat msgpack tuple: the type code, the sequence number on the link, then the
+ * items.
  *
- * Flat is what makes it safe: before msgpackr sees a byte, `checkFlat` has walked over the tuple and knows that it holds
- * only scalars, text and byte strings that end inside the frame. No nesting, no extensions, no length that allocates.
+ * The flat format makes decoding safe. Before msgpackr sees any input, `checkFlat` verifies that the tuple holds only
+ * scalars, text and byte strings that end inside the frame. So there is no nesting, no extension type, and no
+ * allocation from an unchecked length.
  *
- * Compatible change: a new type of message (older builds ignore and count it), or a further item at the end of a tuple
- * (older builds do not look at it). Everything else is a new version.
+ * Two changes are compatible: a new message type (older builds ignore and count it), and a new item at the end of a
+ * tuple (older builds ignore it). Any other change needs a new protocol version.
  */
 import { Packr, Unpackr } from 'msgpackr/index-no-eval';
 import { malformed } from '../../crdts/bytes.ts';
@@ -69,7 +71,7 @@ export const MESSAGE_TYPES = Object.keys(CODES) as readonly Message['type'][];
 
 const TYPES = new Map<number, Message['type']>(MESSAGE_TYPES.map((type) => [CODES[type], type]));
 
-/** `number`: its place among the messages of its link; 0 for one that may overtake others. */
+/** `number` is the sequence number on the link, or 0 for a message that may overtake others. */
 export function encodeMessage(message: Message, number = 0): Uint8Array {
   return packr.pack([CODES[message.type], number, ...itemsOf(message)]);
 }
@@ -83,7 +85,7 @@ function itemsOf(m: Message): unknown[] {
         m.cluster,
         m.node,
         m.name,
-        // Flags in one item: a tuple has 15 at most.
+        // The flags share one item, because a tuple has at most 15.
         (m.role === 'leaf' ? LEAF : 0) +
           (m.isLone ? LONE : 0) +
           (m.readsGone ? READS_GONE : 0) +
@@ -157,16 +159,16 @@ function itemsOf(m: Message): unknown[] {
 
 export interface Frame {
   readonly number: number;
-  /** null: of a type that this build does not know. */
+  /** Null if this build does not know the message type. */
   readonly message: Message | null;
 }
 
-/** Throws `Malformed` for what is no message. */
+/** Throws `Malformed` if the bytes are not a valid message. */
 export function decodeFrame(bytes: Uint8Array): Frame {
-  if (bytes.length > MESSAGE_BYTES_MAX) throw malformed('a message is too long');
+  if (bytes.length > MESSAGE_BYTES_MAX) throw malformed('message too long');
   const count = checkFlat(bytes);
   const items = unpackr.unpack(bytes) as unknown[];
-  if (!Array.isArray(items) || items.length !== count) throw malformed('a message is not a tuple');
+  if (!Array.isArray(items) || items.length !== count) throw malformed('message is not a tuple');
   const type = TYPES.get(items[0] as number);
   const rest = new Items(items);
   const number = rest.count();
@@ -175,7 +177,7 @@ export function decodeFrame(bytes: Uint8Array): Frame {
 
 export const decodeMessage = (bytes: Uint8Array): Message | null => decodeFrame(bytes).message;
 
-/** The items behind the type, taken one by one, each checked for what it has to be. */
+/** Reads the items after the type code one by one, and checks the type of each. */
 class Items {
   readonly #items: readonly unknown[];
   #at = 1;
@@ -190,22 +192,21 @@ class Items {
 
   count(): number {
     const item = this.#items[this.#at++];
-    if (!Number.isSafeInteger(item) || (item as number) < 0)
-      throw malformed('a message has no number where one belongs');
+    if (!Number.isSafeInteger(item) || (item as number) < 0) throw malformed('message field is not a count');
     return item as number;
   }
 
   bytes(length?: number): Uint8Array {
     const item = this.#items[this.#at++];
     if (!(item instanceof Uint8Array) || (length !== undefined && item.length !== length)) {
-      throw malformed('a message has no bytes, or too few or many, where they belong');
+      throw malformed('message field has the wrong type or length');
     }
     return item;
   }
 
   bytesUpTo(lengthMax: number): Uint8Array {
     const bytes = this.bytes();
-    if (bytes.length > lengthMax) throw malformed('a message has too many bytes');
+    if (bytes.length > lengthMax) throw malformed('message field too long');
     return bytes;
   }
 
@@ -215,31 +216,31 @@ class Items {
     return null;
   }
 
-  /** A byte string that may also be empty, for "none". */
+  /** Reads `length` bytes, or an empty byte string that means "none". */
   bytesOrEmpty(length: number): Uint8Array {
     const bytes = this.bytes();
-    if (bytes.length !== 0 && bytes.length !== length) throw malformed('a message has too few or too many bytes');
+    if (bytes.length !== 0 && bytes.length !== length) throw malformed('message field has the wrong length');
     return bytes;
   }
 
-  /** Node ids, one behind the other; none where the tuple ends before them. */
+  /** Reads concatenated node ids. Returns none if the tuple has ended. */
   ids(countMax: number): Uint8Array {
     const bytes = this.isOver ? NO_BYTES : this.bytes();
     if (bytes.length % NODE_ID_BYTES !== 0 || bytes.length > countMax * NODE_ID_BYTES)
-      throw malformed('a message has too few or too many bytes');
+      throw malformed('message field has the wrong length');
     return bytes;
   }
 
   text(charsMax: number): string {
     const item = this.#items[this.#at++];
     if (typeof item !== 'string' || item.length > charsMax)
-      throw malformed('a message has no text, or too much, where it belongs');
+      throw malformed('message field has the wrong type or length');
     return item;
   }
 
   flag(): boolean {
     const item = this.#items[this.#at++];
-    if (typeof item !== 'boolean') throw malformed('a message has no yes or no where one belongs');
+    if (typeof item !== 'boolean') throw malformed('message field is not a boolean');
     return item;
   }
 }
@@ -380,21 +381,21 @@ function read(type: Message['type'], items: Items): Message {
   }
 }
 
-/** Checks that `bytes` are one msgpack tuple of scalars, text and byte strings, to the last byte; returns how many items. */
+/** Checks that `bytes` are exactly one msgpack tuple of scalars, text and byte strings. Returns the number of items. */
 function checkFlat(bytes: Uint8Array): number {
   const head = bytes[0] ?? 0;
-  if ((head & 0xf0) !== 0x90 || head === 0x90) throw malformed('a message is not a short tuple');
+  if ((head & 0xf0) !== 0x90 || head === 0x90) throw malformed('message is not a short tuple');
   const count = head & 0x0f;
   let at = 1;
   for (let i = 0; i < count; i++) at += itemBytes(bytes, at);
-  if (at !== bytes.length) throw malformed('a message ends too early or too late');
+  if (at !== bytes.length) throw malformed('message has the wrong length');
   return count;
 }
 
-/** The length of the item at `at`, its head included. */
+/** Returns the length of the item at `at`, including its header. */
 function itemBytes(bytes: Uint8Array, at: number): number {
   const tag = bytes[at];
-  if (tag === undefined) throw malformed('a message ends too early');
+  if (tag === undefined) throw malformed('message truncated');
   if (tag <= 0x7f || tag >= 0xe0) return 1; // small integers
   if (tag >= 0xa0 && tag <= 0xbf) return 1 + (tag & 0x1f); // short text
   switch (tag) {
@@ -426,11 +427,11 @@ function itemBytes(bytes: Uint8Array, at: number): number {
     case 0xdb:
       return sized(bytes, at, 4);
     default:
-      throw malformed('a message holds something other than numbers, text and bytes');
+      throw malformed('message field has an unsupported type');
   }
 }
 
-/** As `itemBytes`, of an item whose length follows its tag. */
+/** Like `itemBytes`, for an item whose length follows its tag. */
 function sized(bytes: Uint8Array, at: number, lengthBytes: number): number {
   let length = 0;
   for (let i = 1; i <= lengthBytes; i++) length = length * 256 + (bytes[at + i] ?? 0);

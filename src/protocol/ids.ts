@@ -1,8 +1,8 @@
-/** Ids of nodes as messages list them: 16 bytes each, one behind the other. */
+/** Lists of node ids as messages encode them: 16 bytes each, concatenated. */
 import { NODE_ID_BYTES } from './messages.ts';
 import { hex, unhex } from './terms.ts';
 
-/** Of the first `countMax`. */
+/** Encodes the first `countMax` ids. */
 export const writeIds = (nodes: readonly string[], countMax: number): Uint8Array =>
   unhex(nodes.slice(0, countMax).join(''));
 

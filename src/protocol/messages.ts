@@ -1,39 +1,50 @@
 import type { PresenceWord, Role } from './terms.ts';
 /**
- * Everything two replicas say to each other: one closed union. docs/internals/PROTOCOL.md tells the same story in order of time.
+ * All messages that two replicas exchange, as one closed union. docs/internals/PROTOCOL.md describes them in
+ * chronological order.
  *
- * Bytes inside messages (clocks, records) are encoded by crdts/, so that they mean the same on the wire, in the change
- * sets of `hearsay/crdts`, and in tests.
+ * The clocks and records inside messages are encoded by crdts/, so they have the same format on the wire, in the change
+ * sets of `hearsay/crdts`, and in tests. A field named `told` holds the dots that the sender's clock has gained since
+ * it last advertised the clock on this link. Fields named `floors` refer to the GC watermarks.
  *
- * Every message about data names its shard. There is one shard so far: 0.
+ * Every message about data names its shard. There is only one shard, 0.
  */
 
-/** Versions of this protocol that this build speaks. A new major version is a new number here; additions are not. */
+/** The protocol versions that this build supports. Only incompatible changes get a new number. */
 export const VERSION_MIN = 1;
 export const VERSION_MAX = 1;
 
-/** A message on the wire, and each part of a larger one, is at most this long. Small enough that a heartbeat never waits long behind one. */
+/**
+ * Maximum size of a message on the wire, or of one part of a larger message. It is small, so that a heartbeat never
+ * waits long.
+ */
 export const FRAME_BYTES_MAX = 64 * 1024;
 
-/** Bytes on their way to one peer, at most: it has not said that they have arrived. Four frames: enough to fill a LAN, little enough to lose. */
+/**
+ * Maximum bytes in flight to one peer, which it has not confirmed receiving. Four frames saturate a LAN and cost little
+ * if lost.
+ */
 export const WINDOW_BYTES_MAX = 256 * 1024;
 
-/** A message that came in parts is at most this long: the largest record, with many concurrent values. */
+/** Maximum size of a message sent in parts. It fits the largest record, with many concurrent values. */
 export const MESSAGE_BYTES_MAX = 64 * 1024 * 1024;
 
 export const NAME_CHARS_MAX = 64;
 
 export const NODE_ID_BYTES = 16;
-/** Suspects in one heartbeat: 16 kB. With more, nobody is down for being suspected alone. */
+/** Maximum number of suspects in one heartbeat (16 kB). Suspects beyond it are not marked down on suspicion alone. */
 export const SUSPECTS_MAX = 1_000;
-/** Members that a node says it has links with. What those beyond write may come to it twice. */
+/** Maximum number of members in a `linked` message. Writes of further members may reach the node twice. */
 export const LINKED_MAX = 256;
 
-/** A trace's context, and the events of one write, which are few intervals: more is not kept for what may never come. */
+/**
+ * Limits for a trace's context and for the dots of one write, which are a few intervals. They bound what is kept for
+ * records that may never arrive.
+ */
 export const TRACE_CONTEXT_BYTES_MAX = 64;
 export const TRACE_DOTS_BYTES_MAX = 1_024;
 
-/** What somebody says of himself: a name, a colour, a cursor. More would be a value, and belongs into the store. */
+/** Maximum size of a presence state, such as a name, a colour and a cursor. Larger data belongs in the store. */
 export const PRESENCE_BYTES_MAX = 4_096;
 
 /** The first message on a link, in both directions. */
@@ -41,41 +52,44 @@ export interface Hello {
   readonly type: 'hello';
   readonly versionMin: number;
   readonly versionMax: number;
-  /** 16 bytes; empty: this store belongs to no cluster yet and takes the peer's. */
+  /** 16 bytes. Empty if the store has no cluster yet and adopts the peer's. */
   readonly cluster: Uint8Array;
-  /** 16 bytes: the node's id, the same for as long as its store lives. */
+  /** The node id: 16 bytes, fixed for the lifetime of the store. */
   readonly node: Uint8Array;
   readonly name: string;
   readonly role: Role;
-  /** 8 bytes; empty: nothing written yet in this run. All other actors of the node have ended. */
+  /** 8 bytes, or empty if the node has not written in this run. All other actors of the node have ended. */
   readonly actor: Uint8Array;
-  /** 8 random bytes of this process: two processes with the same node id are told apart by it. */
+  /** 8 random bytes per process. They distinguish two processes with the same node id. */
   readonly nonce: Uint8Array;
-  /** Key prefixes of a leaf, encoded; null: it holds everything. */
+  /** The encoded key prefixes of a leaf, or null if the sender holds everything. */
   readonly interests: Uint8Array | null;
   readonly wallMs: number;
   readonly shard: number;
-  /** 8 bytes each: equal hashes need no comparison. */
+  /** 8 bytes each. If the hashes are equal, the clocks need not be compared. */
   readonly clockHash: Uint8Array;
   readonly floorsHash: Uint8Array;
-  /** Nobody else is in the sender's cluster: it may join the receiver's. */
+  /** True if the sender is alone in its cluster, so it may join the receiver's. */
   readonly isLone: boolean;
-  /** The sender reads `Alive.gone`. */
+  /** The sender understands `Alive.gone`. */
   readonly readsGone?: true;
   /** Only with `isLone`: the sender holds keys, which would be merged into the cluster that it joins. */
   readonly hasKeys?: true;
 }
 
-/** Asks for the peer's clock or floors, because the hashes differ. */
+/** Requests the peer's clock or GC watermarks, because the hashes differ. */
 export interface Ask {
   readonly type: 'ask';
   readonly shard: number;
-  /** null: not asked; empty: send all; else a hash per bucket of actors: send the buckets whose hash differs. */
+  /**
+   * Null requests nothing, and empty requests everything. Otherwise it holds a hash per bucket of actors, and requests
+   * the buckets that differ.
+   */
   readonly clock: Uint8Array | null;
   readonly floors: Uint8Array | null;
 }
 
-/** The answer: the entries asked for, and which buckets they fill (a bit each; empty: all). */
+/** The reply to `ask`: the requested entries, and a bitmap of the buckets they fill (empty for all). */
 export interface Entries {
   readonly type: 'entries';
   readonly shard: number;
@@ -85,14 +99,17 @@ export interface Entries {
   readonly floors: Uint8Array;
 }
 
-/** The sender's clock has grown by this. */
+/** Advertises the dots that the sender's clock has gained. */
 export interface Told {
   readonly type: 'told';
   readonly shard: number;
   readonly told: Uint8Array;
 }
 
-/** Records of one instant, and by how much the sender's clock had grown by then: a push, or a part of a round. */
+/**
+ * Records read at one instant, and the dots that the sender's clock had gained by then. It is a push or part of an
+ * anti-entropy round.
+ */
 export interface Records {
   readonly type: 'records';
   readonly shard: number;
@@ -100,60 +117,81 @@ export interface Records {
   readonly records: Uint8Array;
 }
 
-/** A round begins: its target is the sender's clock as told with this. */
+/** Starts an anti-entropy round. Its target is the sender's clock as advertised with this message. */
 export interface Begin {
   readonly type: 'begin';
   readonly shard: number;
   readonly told: Uint8Array;
-  /** The receiver's clock is below the sender's floor: `alive` follows before `complete`. */
+  /**
+   * True for a full anti-entropy round: the receiver's clock is below the sender's GC watermark, so `alive` precedes
+   * `complete`.
+   */
   readonly slow: boolean;
-  /** The last number whose acknowledgement the sender had: what was refused after it, the round does not know of. */
+  /**
+   * The last sequence number that the sender had seen acknowledged. The round does not account for messages rejected
+   * after it.
+   */
   readonly acked: number;
-  /** Of a leaf: the actors that the round completes, 8 bytes each; null: all. */
+  /** From a leaf: the actors that the round completes, 8 bytes each. Null means all actors. */
   readonly actors: Uint8Array | null;
 }
 
-/** Of the dots in `scope`, the sender still holds `held`; or, where `gone` says which it does not hold, all others. */
+/**
+ * Lists the dots in `scope` that the sender still holds: those in `held` or, if `gone` is present, all except those in
+ * `gone`.
+ */
 export interface Alive {
   readonly type: 'alive';
   readonly shard: number;
   readonly scope: Uint8Array;
   readonly held: Uint8Array;
-  /** Only from members, to who reads it. */
+  /** Sent only by members, and only to peers whose hello has `readsGone`. */
   readonly gone?: Uint8Array;
 }
 
-/** All that the round's target holds has been sent. `floors`: by how much the sender's floors have grown, as of now. */
+/**
+ * Ends a round: all records of its target have been sent. `floors` is the growth of the sender's GC watermarks as of
+ * this message.
+ */
 export interface Complete {
   readonly type: 'complete';
   readonly shard: number;
   readonly floors: Uint8Array;
 }
 
-/** All messages up to number `upTo` are durable here; their dots and targets are implied. */
+/** All messages up to number `upTo` are durable on the sender. This implicitly acknowledges their dots and targets. */
 export interface Ack {
   readonly type: 'ack';
   readonly shard: number;
   readonly upTo: number;
   readonly told: Uint8Array;
-  /** Something among them was refused: the open round, if any, cannot complete. */
+  /** True if one of the messages was rejected. The open round, if any, cannot complete. */
   readonly refused: boolean;
 }
 
-/** All messages up to number `upTo` have been taken in, and will be acknowledged once they are durable: there is room for more. */
+/**
+ * Flow control: all messages up to number `upTo` have been received, so the peer may send more. An `ack` follows once
+ * they are durable.
+ */
 export interface Arrived {
   readonly type: 'arrived';
   readonly upTo: number;
 }
 
-/** The complete cannot take effect: these dots are held here, and were neither sent nor in a scope. */
+/**
+ * A `complete` cannot take effect: the sender of this message holds these dots, and the round neither sent them nor had
+ * them in a scope.
+ */
 export interface Named {
   readonly type: 'named';
   readonly shard: number;
   readonly dots: Uint8Array;
 }
 
-/** Are we in sync? `fingerprint` is empty while the sender has residue or an open round. */
+/**
+ * Checks whether the replicas are in sync. `fingerprint` is empty while the sender has a per-record causal context or
+ * an open round.
+ */
 export interface Check {
   readonly type: 'check';
   readonly shard: number;
@@ -161,7 +199,10 @@ export interface Check {
   readonly fingerprint: Uint8Array;
 }
 
-/** Of these marks (dots), the actors named have been heard, as of the sender's clock as told with this. */
+/**
+ * For these reset tombstones (dots), the listed actors have been heard from, as of the sender's clock advertised with
+ * this message.
+ */
 export interface Heard {
   readonly type: 'heard';
   readonly shard: number;
@@ -169,7 +210,10 @@ export interface Heard {
   readonly heard: Uint8Array;
 }
 
-/** A leaf asks which of its ghosts every member knows. */
+/**
+ * A leaf asks which of its tombstones every member has seen. A member asks which of its reset tombstones the peer has
+ * dropped.
+ */
 export interface AskStable {
   readonly type: 'ask-stable';
   readonly shard: number;
@@ -182,18 +226,24 @@ export interface Stable {
   readonly dots: Uint8Array;
 }
 
-/** Asks for what the sender's clock, as told with this, lacks of the paths with `start` <= path < `end`. */
+/**
+ * Requests the records with `start` <= path < `end` that have dots missing from the sender's clock, as advertised with
+ * this message.
+ */
 export interface Fetch {
   readonly type: 'fetch';
   readonly shard: number;
   readonly told: Uint8Array;
-  /** The asker's own number for it. */
+  /** A request id chosen by the sender. */
   readonly request: number;
   readonly start: Uint8Array;
   readonly end: Uint8Array;
 }
 
-/** What the answerer's clock contained of the range when it was asked has been sent. */
+/**
+ * Ends the reply to a `fetch`: everything in the range that the sender's clock contained at the time of the request has
+ * been sent.
+ */
 export interface Fetched {
   readonly type: 'fetched';
   readonly shard: number;
@@ -202,8 +252,9 @@ export interface Fetched {
 }
 
 /**
- * As `alive`, and of the paths with `start` <= path < `end` alone, all at once: of them, of all that the sender's clock
- * contains, the receiver has been sent what it lacked. `seen`: what the receiver lacks of that clock.
+ * Like `alive`, but in one message and only for the paths with `start` <= path < `end`. For those paths, the receiver
+ * has been sent everything that it lacked of the sender's clock. `seen` holds the dots of that clock that the receiver
+ * lacks.
  */
 export interface AliveRange {
   readonly type: 'alive-range';
@@ -215,28 +266,31 @@ export interface AliveRange {
   readonly seen: Uint8Array;
 }
 
-/** After a guard alarm, with both sides consistent in themselves: fingerprints of 256 buckets of paths, 16 bytes each. */
+/**
+ * Fingerprints of 256 buckets of paths, 16 bytes each. Sent after the consistency guard finds a mismatch and both sides
+ * pass their self-check.
+ */
 export interface Buckets {
   readonly type: 'buckets';
   readonly shard: number;
   readonly sums: Uint8Array;
-  /** True in answer to the peer's buckets: it needs no further answer. */
+  /** True in a reply to the peer's buckets, which needs no further reply. */
   readonly isAnswer: boolean;
 }
 
-/** Records of a bucket that differs: what the receiver lacks is copied, whatever the clocks say. */
+/** The records of a bucket that differs. The receiver copies what it lacks, regardless of the clocks. */
 export interface Copies {
   readonly type: 'copies';
   readonly shard: number;
   readonly records: Uint8Array;
 }
 
-/** These events of the sender belong to a trace; their records follow. Sent for writes that somebody follows, to members. */
+/** These events of the sender belong to a trace, and their records follow. Sent to members for traced writes. */
 export interface Trace {
   readonly type: 'trace';
   readonly shard: number;
   readonly dots: Uint8Array;
-  /** 1–64 bytes for the receiver's surroundings: which trace, and whose part of it is the parent. */
+  /** 1–64 bytes for the receiver's platform layer, which identify the trace and the parent span. */
   readonly context: Uint8Array;
 }
 
@@ -245,8 +299,8 @@ export interface Presence extends PresenceWord {
 }
 
 /**
- * Who a leaf writes as. Of a member: it may go on as this one, once it has all that the member had. Of a leaf: so it does; or, without an
- * actor, it asks for one.
+ * Negotiates a leaf's reusable writer id. From a member: the leaf may write as `actor` once it has everything that the
+ * member had. From a leaf: it is writing as `actor`, or, if `actor` is empty, it requests a writer id.
  */
 export interface WriterId {
   readonly type: 'seat';
@@ -255,7 +309,10 @@ export interface WriterId {
   readonly actor: Uint8Array;
 }
 
-/** The leaf writes no more as this one until it is given that seat again; `isFree`: nor will it ever ask for it. */
+/**
+ * The leaf stops writing as `actor` until it is granted that writer id again. `isFree` means that it will never request
+ * it back.
+ */
 export interface WriterIdLeft {
   readonly type: 'seat-left';
   readonly shard: number;
@@ -264,7 +321,10 @@ export interface WriterIdLeft {
   readonly isFree: boolean;
 }
 
-/** The members that the sender hears, 16 bytes each: what others write has to be passed on to it. None: it hears all. */
+/**
+ * The members that the sender has working links with, 16 bytes each. The writes of other members must be forwarded to
+ * it. Empty means all members.
+ */
 export interface Linked {
   readonly type: 'linked';
   readonly members: Uint8Array;
@@ -273,26 +333,29 @@ export interface Linked {
 export interface Beat {
   readonly type: 'beat';
   readonly wallMs: number;
-  /** The number of the last message that was sent before this: where another was the last to arrive, one was lost. */
+  /**
+   * The sequence number of the last message sent before this one. If the receiver's last number differs, a message was
+   * lost.
+   */
   readonly sent: number;
-  /** Ids of the members that the sender suspects, or holds for down; 16 bytes each. Not sent when there are none. */
+  /** The ids of the members that the sender considers suspect or down, 16 bytes each. Omitted on the wire if empty. */
   readonly suspects: Uint8Array;
 }
 
-/** A part of a message that is longer than a frame; the last one completes it. */
+/** One part of a message that is longer than a frame. The last part completes the message. */
 export interface Part {
   readonly type: 'part';
   readonly bytes: Uint8Array;
   readonly isLast: boolean;
 }
 
-/** A part has arrived: its bytes no longer count as under way. */
+/** A part has arrived, so its bytes no longer count as in flight. */
 export interface PartAck {
   readonly type: 'part-ack';
   readonly byteCount: number;
 }
 
-/** The sender closes the link, and why: a code of docs/internals/PROTOCOL.md. */
+/** The sender is closing the link. `code` gives the reason (see docs/internals/PROTOCOL.md). */
 export interface Bye {
   readonly type: 'bye';
   readonly code: string;

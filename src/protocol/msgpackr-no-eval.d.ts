@@ -1,4 +1,7 @@
-/** The build of msgpackr that makes no functions from text, so that it runs under a strict content security policy. It comes without types. */
+/**
+ * Types for the build of msgpackr that does not evaluate code, and so runs under a strict content security policy. It
+ * ships without types.
+ */
 declare module 'msgpackr/index-no-eval' {
   export { Packr, Unpackr } from 'msgpackr';
 }

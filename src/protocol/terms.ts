@@ -1,40 +1,45 @@
-/** The words that all rooms share: what time is, who is who, what was asked for, and what a replica wants done. */
+/**
+ * Types that all modules share: time, roles and ids, requests, and the effects that a replica asks its host to perform.
+ */
 import type { Clock } from '../../crdts/clock.ts';
 import type { Path } from '../../crdts/path.ts';
 
-/** The two clocks of a machine, handed in with every event. */
+/** A machine's monotonic clock and wall clock, passed in with every event. */
 export interface Now {
-  /** Monotonic milliseconds, from any beginning: for delays and timeouts. */
+  /** Monotonic milliseconds from an arbitrary origin. Used for delays and timeouts. */
   readonly monoMs: number;
-  /** Milliseconds since 1970, however wrong: for timestamps and times to live. */
+  /** Milliseconds since 1970, possibly wrong. Used for timestamps and times to live. */
   readonly wallMs: number;
 }
 
 export type Role =
-  /** A full replica; counts for N, and for when a delete may be forgotten. */
+  /** A full replica. It counts towards quorums, and tombstones are kept until it has seen them. */
   | 'member'
-  /** Syncs with members only, may hold only some prefixes, never counts. */
+  /** Syncs only with members, may hold only some prefixes, and never counts towards quorums. */
   | 'leaf';
 
 export interface Pace {
-  /** ms that pushes and other peers get before a round sends what is missing; jittered ± 40 %. Default 150. */
+  /**
+   * Time in ms that pushes and other peers get before an anti-entropy round sends what is missing. Jittered by ± 40 %.
+   * Default 150.
+   */
   readonly roundDelayMs: number;
-  /** ms between clock checks on an idle link; jittered ± 20 %. Default 5,000. */
+  /** Interval in ms between clock checks on an idle link. Jittered by ± 20 %. Default 5,000. */
   readonly checkMs: number;
-  /** Silence after which a link is closed, whoever is behind it. Some heartbeats long. Default 15,000. */
+  /** Silence in ms after which any link is closed. It should span several heartbeats. Default 15,000. */
   readonly silenceMs: number;
-  /** ms between looks at which ghosts may go and which records have expired. Default 1,000. */
+  /** Interval in ms between sweeps for droppable tombstones and expired records. Default 1,000. */
   readonly sweepMs: number;
-  /** ms after its expiry at which a record is removed for good. Default 60,000. */
+  /** Time in ms after its expiry at which a record is deleted permanently. Default 60,000. */
   readonly expiryGraceMs: number;
   /**
-   * ms between two pages of the scrub, which reads all records again and again, 200 at a time, to find what the disk has
-   * lost. At 1,000, the default, it costs 2 ms a second and gets around a million records in three hours.
+   * Interval in ms between pages of the scrub, which continuously rereads all records, 200 at a time, to detect data
+   * loss on disk. At the default of 1,000, it costs 2 ms per second and covers a million records in three hours.
    */
   readonly scrubMs: number;
 }
 
-/** One connection, as named by whoever runs the replica; never used again after it was closed. */
+/** Identifies one connection. The replica's host assigns it and never reuses it. */
 export type LinkId = number;
 
 export type PeerState = 'alive' | 'suspect' | 'down';
@@ -50,57 +55,63 @@ export interface PathRange {
 export interface Outcome {
   readonly request: RequestId;
   readonly isReached: boolean;
-  /** How many members had to answer, this one included; null: it did not become known in time how many there are. */
+  /** Number of members that had to answer, including this one. Null if the member count was not known in time. */
   readonly required: number | null;
-  /** Ids of those that did, and of the other members that count. */
+  /** The ids of the members that answered, and of the other members that count towards the quorum. */
   readonly acknowledged: readonly string[];
   readonly missing: readonly string[];
 }
 
-/** Of those that are noted in one store. */
+/** Identifies a prefix removal within one store. */
 export type RemovalId = number;
 
-/** What became of one. */
+/** The result of a prefix removal. */
 export interface Removed {
   readonly removal: RemovalId;
   readonly events: Clock;
-  /** Records that could not be read, and stay. */
+  /** Number of records that could not be read and were left in place. */
   readonly damagedCount: number;
 }
 
-/** What somebody says of himself beside a key, to all who hold it; nobody stores it. */
+/**
+ * A presence message: one participant's ephemeral state for a key. It is sent to all replicas that hold the key, and is
+ * never stored.
+ */
 export interface PresenceWord {
-  /** What the paths of the key begin with. */
+  /** The path prefix of the key. */
   readonly path: Uint8Array;
-  /** 8 random bytes. */
+  /** 8 random bytes that identify the participant. */
   readonly author: Uint8Array;
-  /** The author's own: greater with each word. */
+  /** The author's sequence number, which increases with each message. */
   readonly number: number;
-  /** A value; empty: he is gone. */
+  /** An encoded value, or empty if the participant has left. */
   readonly body: Uint8Array;
 }
 
 export type Effect =
   | { readonly type: 'send'; readonly link: LinkId; readonly bytes: Uint8Array }
-  /** The table of members has changed. */
+  /** The membership table has changed. */
   | { readonly type: 'members' }
-  /** What somebody waited for has come, or has not in time. */
+  /** A request has succeeded or timed out. */
   | { readonly type: 'outcome'; readonly outcome: Outcome }
-  /** What lay under a prefix is removed, in the open batch. */
+  /** The data under a prefix has been removed, in the open batch. */
   | { readonly type: 'removed'; readonly removed: Removed }
-  /** This node has left the cluster, as it was told to: others have all it had, and know that it is gone. */
+  /** This node has left the cluster as requested. Other members have all its data and know that it has left. */
   | { readonly type: 'left' }
-  /** The peer's hello is here and was accepted: this is who it is. */
+  /** The peer's hello has been accepted. Gives the peer's identity. */
   | { readonly type: 'identified'; readonly link: LinkId; readonly node: string; readonly role: Role }
-  /** A member is in another state than before, as far as this node can tell; `reason` is for people. */
+  /** A member's liveness state has changed, as seen from this node. `reason` is human-readable. */
   | { readonly type: 'verdict'; readonly node: string; readonly state: PeerState; readonly reason: string }
-  /** Events that a peer traces have come, and are in the open batch. `context`: what its surroundings have to tell. */
+  /** Events that a peer is tracing have arrived and are in the open batch. `context` is the peer's trace context. */
   | { readonly type: 'traced'; readonly node: string; readonly context: Uint8Array }
-  /** Somebody says something of himself beside a key that is held here. */
+  /** A presence message has arrived for a key held here. */
   | { readonly type: 'presence'; readonly word: PresenceWord }
-  /** Close the connection; `code` says why (docs/internals/PROTOCOL.md). Messages before it in the list are still to be sent. */
+  /**
+   * Close the connection. `code` gives the reason (docs/internals/PROTOCOL.md). Earlier messages in the list must still
+   * be sent.
+   */
   | { readonly type: 'close'; readonly link: LinkId; readonly code: string; readonly reason: string }
-  /** Something worth a line in the log. */
+  /** Write a line to the log. */
   | {
       readonly type: 'log';
       readonly level: 'debug' | 'info' | 'warn' | 'error';
@@ -110,43 +121,60 @@ export type Effect =
 
 export interface LinkStatus {
   readonly link: LinkId;
-  /** hello: nothing known yet; comparing: clocks are being compared; syncing: one side lacks something; equal: neither does. */
+  /**
+   * - `hello`: nothing is known about the peer yet.
+   * - `comparing`: the clocks are being compared.
+   * - `syncing`: one side lacks events.
+   * - `equal`: neither side lacks events.
+   */
   readonly state: 'hello' | 'comparing' | 'syncing' | 'equal';
   readonly node: string | null;
   readonly name: string | null;
   readonly role: Role | null;
-  /** Events here that the peer lacks, and the other way round. */
+  /** Number of local events that the peer lacks, and of the peer's events that this node lacks. */
   readonly eventsToSend: number;
   readonly eventsToReceive: number;
   readonly bytesSent: number;
   readonly bytesReceived: number;
-  /** The peer's wall time less ours, ms, without the way; null before it is known. */
+  /** The peer's wall clock minus ours in ms, corrected for network delay. Null until it is known. */
   readonly clockSkewMs: number | null;
 }
 
-/** Another member, as it looks from here. */
+/** The state of another member, as seen from this node. */
 export interface PeerReport {
-  /** null: not watched. A leaf watches nobody; in a cluster too large for a full mesh, only those it was connected with are. */
+  /**
+   * Null if the member is not monitored. A leaf monitors no members. In a cluster too large for a full mesh, a node
+   * monitors only those it has been connected to.
+   */
   readonly state: PeerState | null;
-  /** φ of the silence, the silence itself in seconds, and what follows from it, for people; null: not watched. */
+  /**
+   * The failure detector's φ, the silence in seconds, and a human-readable conclusion. Null if the member is not
+   * monitored.
+   */
   readonly phi: number | null;
   readonly silenceS: number | null;
   readonly reason: string | null;
-  /** Of the newest link; null: there is none. */
+  /** The state of the newest link, or null if there is no link. */
   readonly link: LinkStatus['state'] | null;
-  /** Events here that it lacks, and the other way round, as far as it has told; null: never connected in this run. */
+  /**
+   * Number of local events that the member lacks, and the reverse, based on its advertised clock. Null if never
+   * connected in this run.
+   */
   readonly eventsToSend: number | null;
   readonly eventsToReceive: number | null;
-  /** 0: now; null: never in this run. Exact to a heartbeat. */
+  /** 0 if the clocks are equal now, null if they never were in this run. Accurate to one heartbeat. */
   readonly secondsSinceEqual: number | null;
-  /** In this run, over all links. */
+  /** Totals over all links in this run. */
   readonly bytesSent: number;
   readonly bytesReceived: number;
 }
 
 /**
- * cut off: there are other members, and no link with any; in sync: each of them that is not down is linked and has what is
- * here, and the other way round; catching up: neither. A leaf asks for no more links than it has.
+ * - `cut off`: there are other members, but no link to any of them.
+ * - `in sync`: every member that is not down is linked and has the same events as this node.
+ * - `catching up`: neither of the above.
+ *
+ * For a leaf, only the links that it has count.
  */
 export type SyncState = 'in sync' | 'catching up' | 'cut off';
 
@@ -164,7 +192,7 @@ export function unhex(text: string): Uint8Array {
 
 const HEX = Array.from({ length: 256 }, (_, byte) => byte.toString(16).padStart(2, '0'));
 
-/** Of `0`–`9` and `a`–`f`, without making a string of it: links are opened often. */
+/** Returns the value of a digit `0`–`9` or `a`–`f`. It avoids creating a substring, because links are opened often. */
 function digitOf(text: string, at: number): number {
   const code = text.charCodeAt(at);
   return code < 0x3a ? code - 0x30 : code - 0x57;

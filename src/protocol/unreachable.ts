@@ -1,4 +1,4 @@
-/** For the default of a `switch` over a closed union: the compiler refuses it while a case is missing. */
+/** For the default case of a `switch` over a closed union. The call fails to compile if a case is missing. */
 export function unreachable(value: never): never {
-  throw new Error(`unreachable: ${String(value)}`);
+  throw new Error(`Unreachable: ${String(value)}.`);
 }

@@ -1,6 +1,7 @@
 /**
- * Keys and certificates from files as people save them: PowerShell's `>` writes UTF-16, Notepad a byte-order mark. What matters
- * in them is ASCII, which is the same in UTF-16 but for a zero beside each character. Comments may be in any code page.
+ * Decodes key and certificate files in the encodings that editors produce: PowerShell's `>` writes UTF-16, and Notepad
+ * adds a byte-order mark. The significant content is ASCII, which in UTF-16 only gains a zero byte per character.
+ * Comments may be in any code page.
  */
 export const asciiOf = (bytes: Uint8Array): string => Buffer.from(bytes).toString('latin1').replace(MARK_OR_ZERO, '');
 

@@ -1,4 +1,4 @@
-/** Base64 with padding, in Node and in browsers alike; Buffer, where there is one, is many times faster. */
+/** Padded Base64 for Node and browsers. Uses Buffer where available, which is many times faster. */
 
 interface BufferLike {
   from(text: string, encoding: 'base64'): Uint8Array;
@@ -7,7 +7,7 @@ interface BufferLike {
 
 const buffers = (globalThis as { Buffer?: BufferLike }).Buffer;
 
-/** Arguments of one call; more than some 100,000 overflow a stack. */
+/** Bytes passed as arguments in one call. More than about 100,000 overflow the stack. */
 const CHUNK_BYTES = 2 ** 15;
 
 export function toBase64(bytes: Uint8Array): string {
@@ -21,14 +21,14 @@ export function toBase64(bytes: Uint8Array): string {
   return btoa(text);
 }
 
-/** undefined for what `toBase64` would not have written: stray bits and characters, missing padding. */
+/** Returns undefined for non-canonical input: stray bits or characters, or missing padding. */
 export function fromBase64(text: string): Uint8Array | undefined {
   const bytes = decoded(text);
   return bytes !== undefined && toBase64(bytes) === text ? bytes : undefined;
 }
 
 function decoded(text: string): Uint8Array | undefined {
-  // The copy leaves Buffer's shared pool.
+  // Copy the bytes out of Buffer's shared pool.
   if (buffers !== undefined) return new Uint8Array(buffers.from(text, 'base64'));
   try {
     return Uint8Array.from(atob(text), (char) => char.charCodeAt(0));

@@ -1,15 +1,18 @@
-/** What the network says of a connection that failed, for people: the platforms' own words are those of their libraries. */
+/** Turns connection errors into readable reasons. The platforms' own messages use the terms of their libraries. */
 
-const NO_TLS = 'it does not speak https';
+const NO_TLS = 'the server does not use HTTPS';
 
-/** What Node and its libraries say in words that help nobody. */
+/** Replacements for unhelpful messages from Node and its libraries, by error code. */
 const REASONS: Readonly<Record<string, string>> = {
-  ECONNRESET: 'it closed the connection',
-  UND_ERR_SOCKET: 'it closed the connection',
-  ENOTFOUND: 'no machine of that name is known here',
+  ECONNRESET: 'the server closed the connection',
+  UND_ERR_SOCKET: 'the server closed the connection',
+  ENOTFOUND: 'host name not found',
 };
 
-/** Why a connection failed, which some platforms put into the cause; undefined where nobody answers, or nothing was said. */
+/**
+ * Returns why a connection failed, as a sentence fragment. Some platforms put the reason in `cause`. Returns undefined
+ * if the connection was refused or the error gives no reason.
+ */
 export function reasonOf(error: unknown): string | undefined {
   const { message, cause } = error as { message?: unknown; cause?: { message?: unknown; code?: unknown } };
   const said = cause?.message ?? message;

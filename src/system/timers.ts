@@ -1,25 +1,25 @@
 /**
- * Time, as an argument: for what waits by itself, and is tested with a clock that the test turns. And what Node's event loop has
- * and a page lacks.
+ * Timers as an injectable interface, so that tests can control the time. Also provides the parts of Node's event loop
+ * that browsers lack.
  */
 
 export interface Timers {
-  /** Monotonic, ms. */
+  /** Returns monotonic time in ms. */
   now(): number;
-  /** Calls back once, not before `delayMs` has passed; never inside this call. */
+  /** Calls `callback` once, after at least `delayMs`, and never synchronously. */
   setTimeout(callback: () => void, delayMs: number): unknown;
-  /** Of what `setTimeout` gave; one that was called or cleared before is fine. */
+  /** Cancels a timer from `setTimeout`. Does nothing if it has already fired or been cancelled. */
   clearTimeout(timer: unknown): void;
 }
 
-/** Calls back in the next turn of the event loop, when what had come by now has been seen to. */
+/** Calls `callback` in the next turn of the event loop, after the events that are already queued. */
 export const soon: (callback: () => void) => void =
   typeof setImmediate === 'function' ? (callback) => void setImmediate(callback) : afterMessage;
 
 const waiting: (() => void)[] = [];
 let channel: MessageChannel | undefined;
 
-/** In a page: a message is no timer, which would wait for 4 ms, and in a hidden tab for a second. */
+/** For browsers. Uses a message, because a timer would wait 4 ms, or a second in a hidden tab. */
 function afterMessage(callback: () => void): void {
   if (channel === undefined) {
     channel = new MessageChannel();
@@ -31,20 +31,20 @@ function afterMessage(callback: () => void): void {
 
 export type Timer = ReturnType<typeof setTimeout>;
 
-/** A timer that is no reason for the process to stay. A page stays for other reasons. */
+/** Unrefs a timer, so that it does not keep the process alive. Does nothing in a browser. */
 export function idle(timer: Timer): Timer {
   (timer as { unref?: () => void }).unref?.();
   return timer;
 }
 
-/** That of this process. Its timers keep the process alive: a node that waits for a peer is at work. */
+/** The real timers. They keep the process alive, because a node that waits for a peer is still working. */
 export const processTimers: Timers = {
   now: () => performance.now(),
   setTimeout: (callback, delayMs) => setTimeout(callback, delayMs),
   clearTimeout: (timer) => clearTimeout(timer as Timer),
 };
 
-/** As `processTimers`, for what goes on beside other work and is no reason for the process to stay. */
+/** Like `processTimers`, for background work that should not keep the process alive. */
 export const idleTimers: Timers = {
   ...processTimers,
   setTimeout: (callback, delayMs) => idle(setTimeout(callback, delayMs)),

@@ -1,6 +1,7 @@
 /**
- * Yjs 13 holds back an update that refers to missing ones, and retries when it notices that they have arrived. After updates of two clients in an
- * unlucky order it does not notice, and the document stays incomplete although it was given everything. A log has no order, so its readers retry.
+ * Yjs 13 holds back an update that refers to missing ones, and retries when it notices that they have arrived. If the
+ * updates of two clients arrive in certain orders, it fails to notice, and the document stays incomplete although it
+ * has every update. A document log is unordered, so its readers retry.
  */
 import type * as Y from 'yjs';
 
