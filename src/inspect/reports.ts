@@ -1,6 +1,6 @@
 /**
- * What the questions of this folder are answered with: plain values, as docs/reference/HTTP.md has them in JSON. They stand apart from
- * the code that makes them, since programs that never load it use them too (`hearsay/client`).
+ * The result types of the inspector: plain values that match the JSON in docs/reference/HTTP.md. They are separate from
+ * the code that produces them because `hearsay/client` uses the types without loading that code.
  */
 import type { ParsedPath, TypeName } from '../../crdts/path.ts';
 import type { Value } from '../../crdts/value.ts';
@@ -8,101 +8,112 @@ import type { Value } from '../../crdts/value.ts';
 export type RecordType = ParsedPath['type'] | 'system';
 
 export interface RecordPlace {
-  /** null: a record of the store itself. */
+  /** Null for a system record. */
   readonly key: string | null;
-  /** Only where there are some. */
+  /** The path through nested maps. Omitted if empty. */
   readonly fields?: readonly string[];
   readonly type: RecordType;
-  /** Of a set. */
+  /** For a set: the element. */
   readonly element?: Value;
-  /** Of the store's own records: what it is about. */
+  /** For a system record: what it describes. */
   readonly about?: string;
 }
 
-/** A page and where the next one begins; null on the last. */
+/** One page of results. `next` is the cursor for the following page, or null on the last page. */
 export interface Page<Item> {
   readonly items: readonly Item[];
   readonly next: string | null;
 }
 
 export interface PageOptions {
-  /** The `next` of the page before. */
+  /** The `next` cursor of the previous page. */
   readonly after?: string | undefined;
-  /** Items at most; default 100. */
+  /** The maximum number of items. Default: 100. */
   readonly limit?: number | undefined;
 }
 
-/** An event as it is named in answers. */
+/** A dot (event id) with its writer and time. */
 export interface NamedDot {
-  /** `actor:n` */
+  /** The dot as `actor:n`. */
   readonly dot: string;
   readonly actor: string;
   readonly n: number;
-  /** The node that wrote it; null: nobody knows any more. */
+  /** The id of the node that wrote it, or null if unknown. */
   readonly node: string | null;
   readonly name: string | null;
-  /** The wall time of its hybrid timestamp, as its writer's clock had it. */
+  /** The wall-clock part of its hybrid timestamp, according to the writer's clock. */
   readonly timeMs: number;
-  /** That is further ahead of this node's clock than clocks that are right ever are. */
+  /** Set if the timestamp is too far ahead of this node's wall clock for both clocks to be correct. */
   readonly isAhead?: true;
 }
 
 export type Outcome =
-  /** What is read is what it says. */
+  /** Reads return this dot's value. */
   | 'wins'
-  /** It is kept, and does not show. */
+  /** The dot is kept, but reads do not return it. */
   | 'loses'
-  /** Of a counter's chain: it is part of the sum. */
+  /** The dot belongs to a counter chain that contributes to the sum. */
   | 'counts'
-  /** The record's time to live has ended. */
+  /** The record's time to live has elapsed. */
   | 'expired'
-  /** A delete, remembered until everyone who must know of it does; or a reset, that besides takes away from chains that are left. */
+  /**
+   * A tombstone, kept until every member has it. A reset tombstone also subtracts from the remaining counter chains.
+   */
   | 'remembered';
 
 export interface ExplainOptions extends PageOptions {
-  /** The way through maps. */
+  /** The path through nested maps. */
   readonly fields?: readonly string[] | undefined;
   readonly type?: TypeName | undefined;
 }
 
 export interface Explanation extends Page<ExplainedRecord> {
   readonly key: string;
-  /** Since when replaced values are noted, and how many are kept; null: this store keeps no journal. */
+  /** When the journal was started and how many replaced values it holds. Null if the store has no journal. */
   readonly journal: { readonly sinceMs: number; readonly entries: number } | null;
 }
 
 export interface ExplainedRecord extends RecordPlace {
   readonly isPresent: boolean;
-  /** As it is read; absent where nothing is present. */
+  /** The value that a read returns. Absent if `isPresent` is false. */
   readonly value?: Value;
-  /** How its type decides, in a sentence. */
+  /** A description of the type's conflict rule. */
   readonly rule: string;
-  /** The wall time at which its time to live ends, or has ended. */
+  /** The wall-clock time at which the record expires or expired. */
   readonly expiresMs?: number;
-  /** Those that decide first. */
+  /** The record's dots, starting with those that determine its value. */
   readonly dots: readonly ExplainedDot[];
-  /** Events that are known to be covered for this record alone, until a round completes; nearly always 0. */
+  /**
+   * The number of dots in the record's causal context that are not yet in the clock. They join it when an anti-entropy
+   * round completes, so this is nearly always 0.
+   */
   readonly residue: number;
-  /** From the journal, the last replaced first. */
+  /** Earlier values from the journal, most recently replaced first. */
   readonly replaced: readonly ReplacedValue[];
 }
 
 export interface ExplainedDot extends NamedDot {
   readonly kind: 'value' | 'ghost' | 'mark';
-  /** Of a register its value; of a flag or an element whether the event says on; of a counter's chain what it adds to the sum. */
+  /**
+   * For a register, the value. For a flag or set element, whether the dot turns it on. For a counter chain, its
+   * contribution to the sum.
+   */
   readonly value?: Value;
-  /** In place of the value, where there is no room for it in this answer. */
+  /** The value's size. Replaces `value` if the response has no room for it. */
   readonly valueBytes?: number;
-  /** Of a counter's chain: its running totals. */
+  /** For a counter chain: its running totals. */
   readonly added?: number;
   readonly subtracted?: number;
-  /** Of a mark: what the reset had seen. */
+  /** For a reset tombstone (`mark`): the chains that the reset had seen. */
   readonly seen?: readonly SeenChain[];
   readonly expiresMs?: number;
   readonly outcome: Outcome;
-  /** A sentence. */
+  /** A human-readable explanation of `outcome`. */
   readonly why: string;
-  /** Ids of members that have it, durable, as they told; of those that told that they lack it; of those not met in this run. null: no node runs here. */
+  /**
+   * Member ids, by what each last advertised: `holders` have the dot durably, `missing` lack it, and `unknown` have not
+   * been reached since this node started. All three are null for a read-only store.
+   */
   readonly holders: readonly string[] | null;
   readonly missing: readonly string[] | null;
   readonly unknown: readonly string[] | null;
@@ -123,90 +134,104 @@ export interface ReplacedValue {
   readonly timeMs: number;
   readonly value?: Value;
   readonly valueBytes?: number;
-  /** null: an event of which nothing is left here. */
+  /** The dot that replaced the value, or null if no trace of that dot remains locally. */
   readonly replacedBy: string | null;
   readonly replacedByName: string | null;
-  /** The wall time at which that came about on this node. */
+  /** The wall-clock time at which the value was replaced on this node. */
   readonly atMs: number;
 }
 
 export interface PendingDelete extends RecordPlace, NamedDot {
   readonly kind: 'delete' | 'reset';
-  /** Empty: the next look drops it. null: no node runs here, and nobody else knows. */
+  /**
+   * What the tombstone is waiting for. If empty, the next sweep drops it. Null for a read-only store, which cannot
+   * know.
+   */
   readonly waitsFor: readonly WaitsFor[] | null;
   readonly hasResidue: boolean;
 }
 
 export interface WaitsFor {
-  /** What kind of thing: the names of `Wait`. */
+  /** The kind of condition. `residue` refers to the record's causal context. */
   readonly for: 'member' | 'residue' | 'chain' | 'actor' | 'clock' | 'leaf' | 'turn' | 'word';
-  /** The node that it is about; null where it is about none, or it is not known. */
+  /** The id of the node concerned, or null if there is none or it is unknown. */
   readonly node: string | null;
   readonly name: string | null;
-  /** A sentence. */
+  /** A human-readable explanation. */
   readonly why: string;
 }
 
 export interface PendingDeletes extends Page<PendingDelete> {
-  /** Deletes and resets that are remembered here, counted up to a bound. */
+  /** The number of local tombstones, including reset tombstones. Counting stops at 1,000; see `isMore`. */
   readonly count: number;
   readonly isMore: boolean;
 }
 
 export interface ClockReport extends Page<ActorReport> {
-  /** 16 hexadecimal digits: equal for equal clocks. */
+  /** A hash of the clock, 16 hexadecimal digits. Equal clocks have equal hashes. */
   readonly hash: string;
   readonly actors: number;
   readonly events: number;
-  /** Events that are covered for some records and not for all: until rounds complete. */
+  /**
+   * The number of dots that are in per-record causal contexts but not yet in the clock. They join it as anti-entropy
+   * rounds complete.
+   */
   readonly residue: number;
 }
 
-/** With the clock itself as text: what `differences` of another node takes, and `since` of a watch. */
+/**
+ * A clock report plus the encoded clock, which you can pass to `differences` on another node or as a watch's `since`.
+ */
 export interface ClockAnswer extends ClockReport {
   readonly clock: string;
 }
 
 export interface ActorReport {
   readonly actor: string;
-  /** The node that writes, or wrote, under it; null: nobody knows any more. */
+  /** The id of the node that writes or wrote as this actor, or null if unknown. */
   readonly node: string | null;
   readonly name: string | null;
   readonly events: number;
-  /** What was seen of it, both bounds included; one range where nothing is missing. At most 100. */
+  /** The event numbers seen, as at most 100 inclusive ranges. A single range means that there are no gaps. */
   readonly ranges: readonly (readonly [from: number, to: number])[];
-  /** It writes no more, for all that is known here. */
+  /** True if the actor is known to have stopped writing. */
   readonly isEnded: boolean;
 }
 
 export interface Differences extends Page<DifferingRecord> {
-  /** Events seen here and not there; those of which nothing is held were replaced by others. */
+  /**
+   * The number of events that this replica has seen and the other has not. It includes overwritten events, which
+   * `items` does not list.
+   */
   readonly events: number;
-  /** Deletes that the other has not seen may have been forgotten here. */
+  /** True if this replica may have garbage-collected tombstones that the other has not seen. */
   readonly mayMissDeletes: boolean;
 }
 
 export interface DifferingRecord extends RecordPlace {
-  /** Names the record, as text, and sorts as records do: what the two sides' answers are merged by. */
+  /** The record's path as text. It sorts in record order, so it can be used to merge the results of two nodes. */
   readonly path: string;
-  /** Nothing is left of it here: it was deleted. */
+  /** True if the record has been deleted on this replica. */
   readonly isDeleted: boolean;
-  /** The dots of the record that the other has not seen. */
+  /** The record's dots that the other replica has not seen. */
   readonly dots: readonly DifferingDot[];
 }
 
 export interface DifferingDot extends NamedDot {
   readonly kind: 'value' | 'ghost' | 'mark';
-  /** As in an explanation, but of a chain its own sum; absent for records of the store itself. */
+  /**
+   * Like `ExplainedDot.value`, except that a counter chain reports its own sum, ignoring resets. Absent for system
+   * records.
+   */
   readonly value?: Value;
-  /** In place of the value, where there is no room for it in this answer. */
+  /** The value's size. Replaces `value` if the response has no room for it. */
   readonly valueBytes?: number;
 }
 
 export interface BucketDigests {
-  /** 32 hexadecimal digits for each of the 256 buckets. */
+  /** One digest of 32 hexadecimal digits for each of the 256 buckets. */
   readonly buckets: readonly string[];
-  /** The clock's hash when the reading began, and when it ended: where they differ, it was written to meanwhile. */
+  /** The clock's hash at the start and at the end of the scan. They differ if the store changed during the scan. */
   readonly before: string;
   readonly after: string;
 }
@@ -215,12 +240,12 @@ export interface RecordDigest extends RecordPlace {
   readonly path: string;
   /** 32 hexadecimal digits. */
   readonly digest: string;
-  /** Of how many live dots. */
+  /** The number of live dots in the digest. */
   readonly dots: number;
 }
 
 export interface RecordDigests extends Page<RecordDigest> {
-  /** Records that were read for this page. */
+  /** The number of records scanned for this page. */
   readonly scanned: number;
 }
 
@@ -228,63 +253,66 @@ export type Findable = 'conflicts' | 'large' | 'expiring';
 
 export interface FindOptions extends PageOptions {
   /**
-   * `conflicts`: registers with several concurrent values, flags and elements that are on and off concurrently (where off
-   * wins). `large`: from `bytes` on. `expiring`: within `withinMs`.
+   * What to search for.
+   * - `conflicts`: registers with several concurrent values, and disable-wins flags and remove-wins set elements that
+   *   were concurrently turned on and off.
+   * - `large`: records of at least `bytes`.
+   * - `expiring`: records that expire within `withinMs`.
    */
   readonly what: Findable;
-  /** Of keys; default: all. */
+  /** Searches only keys that start with this prefix. Default: all keys. */
   readonly prefix?: string | undefined;
-  /** Default 64 KiB. */
+  /** For `large`: the minimum size. Default: 64 KiB. */
   readonly bytes?: number | undefined;
-  /** Default an hour. */
+  /** For `expiring`: how far to look ahead. Default: one hour. */
   readonly withinMs?: number | undefined;
 }
 
 export interface FoundRecord extends RecordPlace {
-  /** About what the record takes here. */
+  /** The record's approximate stored size. */
   readonly bytes: number;
-  /** Of conflicts: every concurrent value, the winner first; as many as there is room for. */
+  /** For `conflicts`: the concurrent values, winner first, as many as fit in the response. */
   readonly values?: readonly Value[];
-  /** Of conflicts: how many values there are. */
+  /** For `conflicts`: the total number of concurrent values. */
   readonly versions?: number;
   readonly expiresMs?: number;
-  /** The disk has damaged it: whether it is what was sought is not known. */
+  /** Set if the record is corrupt, so that it is unknown whether it matches. */
   readonly isDamaged?: true;
 }
 
 export interface Found extends Page<FoundRecord> {
-  /** Records that were read for this page. */
+  /** The number of records scanned for this page. */
   readonly scanned: number;
 }
 
-/** What to list: keys, or, with a key, the fields of a map. */
+/** Selects what to list: keys or, if `key` is given, the fields of that map. */
 export interface ListOptions {
   readonly key?: string | undefined;
-  /** The way to a map within the one under the key. */
+  /** The path to a nested map under `key`. */
   readonly fields?: readonly string[] | undefined;
-  /** Of keys. */
+  /** Lists only keys that start with this prefix. */
   readonly prefix?: string | undefined;
-  /** Behind this name (before it, with `reverse`); it need not exist. */
+  /** Starts after this name, or before it with `reverse`. The name need not exist. */
   readonly after?: string | undefined;
-  /** Names at most; default 100. */
+  /** The maximum number of names. Default: 100. */
   readonly limit?: number | undefined;
   readonly reverse?: boolean | undefined;
-  /** With values, as far as they are not too large for one answer. */
+  /** Includes values, except those too large for one response. */
   readonly hasValues?: boolean | undefined;
-  /** With how much there is of each. */
+  /** Includes each item's record count and size. */
   readonly hasSizes?: boolean | undefined;
 }
 
 export interface TypedValue {
   readonly type: TypeName;
-  /** Absent where it was not asked for, and where it is too large for one answer. */
+  /** Absent if values were not requested or this one is too large for one response. */
   readonly value?: Value;
 }
 
-/** What lives under one name, as one type. */
+/** The value of one type under one key or field. */
 export interface ListedThing extends TypedValue, Partial<Contents> {
   readonly name: string;
-  /** The disk has damaged some of it: what that was is not known, nor whether it is still there. */
+  /** Set if some of the item's records are corrupt. Its value is then unknown, and it may have been deleted. */
   readonly isDamaged?: true;
 }
 
@@ -297,7 +325,7 @@ export interface WholeOptions {
 
 export interface ElementOptions extends WholeOptions {
   readonly after?: Value | undefined;
-  /** Default 100. */
+  /** The maximum number of elements. Default: 100. */
   readonly limit?: number | undefined;
   readonly reverse?: boolean | undefined;
 }
@@ -309,55 +337,55 @@ export interface ElementPage {
 
 export interface Contents {
   readonly records: number;
-  /** About what they take here: paths, values, the names of events. */
+  /** The approximate stored size, including paths, values and dots. */
   readonly bytes: number;
-  /** There are more than were counted. */
+  /** True if counting stopped at the limit. */
   readonly isMore: boolean;
 }
 
 export interface VerifyProgress {
   readonly phase: 'records' | 'indexes';
-  /** Read so far; entries of indexes are counted apart. */
+  /** The number of records read so far. `entries` counts index entries. */
   readonly records: number;
   readonly entries: number;
   readonly findings: number;
 }
 
-/** What is wrong at one place of a store. */
+/** One problem that verification found. */
 export interface VerifyFinding extends Partial<RecordPlace> {
-  /** One of the names in docs/reference/CLI.md. */
+  /** The kind of problem: one of the names in docs/reference/CLI.md. */
   readonly what: string;
-  /** A sentence. */
+  /** A human-readable explanation. */
   readonly means: string;
-  /** `actor:n` */
+  /** The dot concerned, as `actor:n`. */
   readonly dot?: string;
-  /** In the place of a key that cannot be read: its bytes, hexadecimal. */
+  /** The raw path in hexadecimal, if the key cannot be decoded. */
   readonly bytes?: string;
 }
 
 export interface VerifyReport {
-  /** Nothing was found. */
+  /** True if no problem was found. */
   readonly isGood: boolean;
   readonly records: number;
-  /** Events held, deletes among them. */
+  /** The number of stored dots, including tombstones. `ghosts` counts only the tombstones. */
   readonly dots: number;
   readonly ghosts: number;
-  /** Of names and values. */
+  /** The total size of paths and values. */
   readonly bytes: number;
-  /** What the records sum up to, and what is kept with them: 32 hexadecimal digits. */
+  /** The fingerprint computed from the records, 32 hexadecimal digits. It should equal `storedFingerprint`. */
   readonly fingerprint: string;
   readonly storedFingerprint: string | null;
-  /** The first 1,000. */
+  /** The first 1,000 findings. */
   readonly findings: readonly VerifyFinding[];
-  /** Of each kind. */
+  /** The number of findings of each kind. */
   readonly counts: Readonly<Record<string, number>>;
-  /** Why there was no repair, where one was asked for. */
+  /** Why the problems were not repaired, if that needs explaining. */
   readonly notRepaired?: string;
 }
 
 export type VerifyEvent =
   | { readonly event: 'progress'; readonly data: VerifyProgress }
-  /** What was found before a repair; the report after it follows. */
+  /** The report from before a repair. A second report follows. */
   | { readonly event: 'repaired'; readonly data: VerifyReport }
-  /** The last one. */
+  /** The final event. */
   | { readonly event: 'report'; readonly data: VerifyReport };

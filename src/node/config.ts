@@ -1,8 +1,8 @@
 /**
- * The options of `open` in a process of Node, checked once.
+ * Validates the options of `open` on Node.
  *
- * A wrong option ends in `InvalidOption`, with its name in `facts.option`, before anything is opened or written. Unknown
- * names are refused too: a misspelt `durabilty` that is passed over costs somebody their data.
+ * An invalid option throws `InvalidOption`, with its name in `facts.option`, before anything is opened or written.
+ * Unknown names are refused too, because ignoring a misspelling such as `durabilty` could lose data.
  */
 import { readdirSync } from 'node:fs';
 import { hostname } from 'node:os';
@@ -31,13 +31,18 @@ export function checkOptions(options: OpenOptions): Config {
   checkOptionNames(options);
   const { dir, storage, durability, name = defaultName(), role = 'member' } = options;
   if ((dir === undefined) === (storage === undefined)) {
-    throw invalid('dir', dir, "a directory, or else the option storage must be given ('memory', or one of your own)");
+    throw invalid('dir', dir, "given unless storage is ('memory' or a Storage object), but not both");
   }
-  if (dir !== undefined) check('dir', dir, typeof dir === 'string' && dir !== '', 'the path of a directory');
-  if (storage !== undefined) check('storage', storage, isStorage(storage), "'memory' or an object that is a Storage");
+  if (dir !== undefined) check('dir', dir, typeof dir === 'string' && dir !== '', 'a directory path');
+  if (storage !== undefined) check('storage', storage, isStorage(storage), "'memory' or a Storage object");
   if (durability !== undefined) {
     check('durability', durability, durability === 'strict' || durability === 'relaxed', "'strict' or 'relaxed'");
-    check('durability', durability, dir !== undefined, 'given with dir only: a storage has its own');
+    check(
+      'durability',
+      durability,
+      dir !== undefined,
+      'omitted unless dir is set: a storage controls its own durability',
+    );
   }
   check('role', role, role === 'member' || role === 'leaf', "'member' or 'leaf'");
   const shared = checkShared(options, role);
@@ -55,7 +60,7 @@ export function checkOptions(options: OpenOptions): Config {
   };
 }
 
-/** Listening, finding others, and what is proven to them: these depend on each other. */
+/** Validates the listening, discovery and authentication options, which depend on each other. */
 function checkNetwork(
   options: OpenOptions,
   role: Role,
@@ -68,20 +73,20 @@ function checkNetwork(
     'key',
     '(hidden)',
     key === undefined || role === 'member',
-    'left out: a leaf proves a token, and never the key',
+    'omitted for a leaf, which authenticates with a token',
   );
   check(
     'token',
     '(hidden)',
     token === undefined || role === 'leaf',
-    "given with role 'leaf' only: a member has the key",
+    "omitted unless role is 'leaf': members use the cluster key",
   );
   check('addresses', addresses, addresses === undefined || isAddresses(addresses), 'a list of 1–16 URLs');
   const listen = options.listen === undefined ? null : checkListen(options.listen, key !== undefined);
   if (listen !== null && key === undefined && !isLoopback(listen.host))
     throw new HearsayError(
       'KeyRequired',
-      `to listen at ${listen.host} needs a cluster key, since other machines can reach it: give the option key, or listen at 127.0.0.1`,
+      `Listening on ${listen.host} requires a cluster key, because other machines can reach that address. Set the option key, or listen on 127.0.0.1.`,
       { host: listen.host },
     );
   if (discovery !== null) {
@@ -89,11 +94,12 @@ function checkNetwork(
       'discovery',
       options.discovery,
       key !== undefined,
-      "'none' without a key: others on the network are told apart by it",
+      "'none' unless key is set: the key identifies the cluster's nodes on the network",
     );
-    check('discovery', options.discovery, listen !== null, "'none' without listen: there is nothing to announce");
+    check('discovery', options.discovery, listen !== null, "'none' unless listen is set: there is no port to announce");
   }
-  if (swarm !== undefined) check('swarm', swarm, key !== undefined, 'left out without a key: peers meet by it');
+  if (swarm !== undefined)
+    check('swarm', swarm, key !== undefined, 'omitted unless key is set: peers use the key to find each other');
   return {
     listen,
     key: typeof key === 'string' ? parseKey(key) : (key ?? null),
@@ -108,7 +114,7 @@ function checkDiscovery(discovery: NonNullable<OpenOptions['discovery']>): Confi
   if (discovery === 'none') return null;
   if (discovery === 'lan') return {};
   const port = typeof discovery === 'object' && discovery !== null ? discovery.port : undefined;
-  check('discovery', discovery, isCount(port, 1, 65_535), "'none', 'lan', or { port } with a number from 1 to 65,535");
+  check('discovery', discovery, isCount(port, 1, 65_535), "'none', 'lan' or { port } with a port from 1 to 65,535");
   return { port };
 }
 
@@ -134,12 +140,12 @@ const isLoopback = (host: string): boolean => host === 'localhost' || host === '
 function checkListen(listen: ListenOptions, hasKey: boolean): ListenConfig {
   check('listen', listen, typeof listen === 'object' && listen !== null, 'an object such as { port: 7717 }');
   const { port, host = '127.0.0.1', connectionsMax = 256, tls, cors, serve } = listen;
-  check('listen.port', port, isCount(port, 0, 65_535), 'a number from 0 (any free port) to 65,535');
+  check('listen.port', port, isCount(port, 0, 65_535), 'an integer from 0 (any free port) to 65,535');
   check('listen.host', host, isText(host) && host !== '', 'an address of this machine');
-  check('listen.connectionsMax', connectionsMax, isCount(connectionsMax, 1, 10_000), 'a number from 1 to 10,000');
+  check('listen.connectionsMax', connectionsMax, isCount(connectionsMax, 1, 10_000), 'an integer from 1 to 10,000');
   if (tls !== undefined) {
     const isPair = typeof tls === 'object' && tls !== null && isText(tls.cert) && isText(tls.key);
-    check('listen.tls', tls, isPair, 'an object with the names of two files: { cert, key }');
+    check('listen.tls', tls, isPair, 'an object with two file paths: { cert, key }');
   }
   if (cors !== undefined) {
     const expected = 'a list of 1–100 origins, such as https://app.example';
@@ -148,10 +154,10 @@ function checkListen(listen: ListenOptions, hasKey: boolean): ListenConfig {
       'listen.cors',
       cors,
       hasKey,
-      'left out without a key: pages of other origins show tokens, which are made with it',
+      'omitted unless key is set: other origins need tokens, which are created from the key',
     );
   }
-  check('listen.serve', serve, serve === undefined || isDirectory(serve), 'a directory that is there and can be read');
+  check('listen.serve', serve, serve === undefined || isDirectory(serve), 'an existing, readable directory');
   return { port, host, connectionsMax, tls: tls ?? null, cors: cors ?? [], serve: serve ?? null };
 }
 
@@ -163,7 +169,7 @@ function isDirectory(path: unknown): boolean {
   }
 }
 
-/** As browsers write it in a request: no path, no port that goes without saying, lower case. */
+/** True for an origin as browsers send it: lower case, without a path or a default port. */
 const isOrigin = (value: unknown): boolean =>
   typeof value === 'string' && URL.canParse(value) && new URL(value).origin === value;
 

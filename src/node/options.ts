@@ -1,6 +1,6 @@
 /**
- * The options of `open`, and the checks of those that mean the same wherever a store is opened. config.ts checks the rest for a
- * process of Node, browser/config.ts for a page.
+ * The options of `open`, and the validation that all platforms share. config.ts validates the remaining options for
+ * Node, and browser/config.ts for browsers.
  */
 import { PATH_BYTES_MAX } from '../../crdts/path.ts';
 import { type DETECTOR_PRESETS, type DetectorOptions, detectorOptions } from '../cluster/detector.ts';
@@ -16,76 +16,102 @@ import { check, checkNames, hasMethods, invalid, isCount, isList, isText, LIST_M
 import { type Logger, silent } from './logger.ts';
 
 export interface OpenOptions {
-  /** The directory of the store, made when missing. Either this or `storage` has to be given. */
+  /** The data directory. It is created if missing. Exactly one of `dir` and `storage` is required. */
   readonly dir?: string | undefined;
-  /** `'memory'`: nothing is kept. Or a storage of your own; the store closes it. */
+  /**
+   * `'memory'` for a store that persists nothing, or your own `Storage`. The store closes the storage when it closes.
+   */
   readonly storage?: 'memory' | Storage | undefined;
   /**
-   * Default `strict`: a write is durable once it was fsynced. `relaxed`: once the operating system has it; writes are
-   * faster, and a power cut may tear the file, which then has to be fetched from the peers again. Only with `dir`.
+   * When a write counts as durable. Requires `dir`.
+   * - `strict` (default): after fsync.
+   * - `relaxed`: once the operating system has the data. Writes are faster, but a power failure can corrupt the file,
+   *   and the data must then be fetched from peers again.
    */
   readonly durability?: Durability | undefined;
-  /** What people call this node, 1–64 characters; it identifies nothing. Default: the name last given to this store, or else that of the machine. */
+  /**
+   * A display name for this node, 1–64 characters. It need not be unique. Default: the name last given to this store,
+   * else the host name.
+   */
   readonly name?: string | undefined;
   /**
-   * Default `member`: a full copy, which counts for when a delete may be forgotten. `leaf`: syncs with members it joins,
-   * and nobody waits for it: for apps and laptops that come and go. Kept by the store; opening it as the other is refused.
+   * The node's role. It is fixed when the store is created; opening the store with the other role throws `RoleChanged`.
+   * - `member` (default): a full replica. Tombstones are kept until every member has them.
+   * - `leaf`: a replica that syncs with members, and that no other node waits for. Use it for apps and laptops that are
+   *   often offline.
    */
   readonly role?: Role | undefined;
-  /** Leaves only: the prefixes of the keys to hold, at most 100, and none that its token is not for. Default: as before; of a new store those of its token, or else all keys. `store.hold` changes them. */
+  /**
+   * Leaves only: the key prefixes to hold, at most 100. The token must cover all of them. Default: the store's previous
+   * prefixes; for a new store, those of its token, else all keys. Use `store.hold` to change them.
+   */
   readonly interests?: readonly string[] | undefined;
   /**
-   * 32 hexadecimal digits: stores of different clusters never mix. Default: the store's own; a new store takes that of the
-   * first peer it meets. Another one than the store's: `ClusterMismatch`.
+   * The cluster id, 32 hexadecimal digits. Stores of different clusters never sync. Default: the store's existing id; a
+   * new store adopts the id of the first peer it meets. Throws `ClusterMismatch` if the store belongs to another
+   * cluster.
    */
   readonly cluster?: string | undefined;
-  /** Nodes to sync with, at most 100: `http://host:port` or `ws://host:port`. Dialled for ever. Default: none. */
+  /**
+   * Nodes to sync with, as `http://host:port` or `ws://host:port`; at most 100. Each is redialled indefinitely.
+   * Default: none.
+   */
   readonly join?: readonly string[] | undefined;
-  /** Take connections of peers, and serve the HTTP API to this machine. Default: no. */
+  /** Accepts connections from peers and serves the HTTP API. Default: the store does not listen. */
   readonly listen?: ListenOptions | undefined;
   /**
-   * The cluster key, `hk1_…` or what `parseKey` gives: every link is sealed, and whoever does not prove the key is turned
-   * away. Needed to listen to other machines. Members only. Default: none, and links are in the open.
+   * Members only: the cluster key, as an `hk1_…` string or the result of `parseKey`. With a key, every link is
+   * encrypted and peers must authenticate. Required to listen on an address that other machines can reach. Default:
+   * none; links are unencrypted.
    */
   readonly key?: string | ClusterKey | undefined;
-  /** Leaves only: the token, `ht1_…`, that this leaf proves to members which have a key. */
+  /** Leaves only: the `ht1_…` token with which this leaf authenticates to members that have a cluster key. */
   readonly token?: string | undefined;
   /**
-   * `lan`: announces this node on the local network, and finds the other nodes of its cluster there (multicast DNS); needs a
-   * key and `listen`. `{ port }`: the same on another UDP port than 5353; nodes on different ports do not hear each other.
-   * Default `none`.
+   * Peer discovery on the local network, by multicast DNS. Requires `key` and `listen`.
+   * - `none` (default): no discovery.
+   * - `lan`: announces this node and finds the other nodes of its cluster.
+   * - `{ port }`: like `lan`, on a UDP port other than 5353. Nodes on different ports do not find each other.
    */
   readonly discovery?: 'none' | 'lan' | { readonly port: number } | undefined;
-  /** Also finds peers behind NAT, through hyperswarm, which has to be installed; needs a key. Default: no. */
+  /** Also finds peers behind NAT, through hyperswarm. Requires `key` and the package hyperswarm. Default: off. */
   readonly swarm?: SwarmOptions | true | undefined;
-  /** Where others reach this node, instead of what its host and network interfaces say; at most 16 URLs. */
+  /**
+   * The URLs at which other nodes reach this one, at most 16. Default: derived from `listen` and the network
+   * interfaces.
+   */
   readonly addresses?: readonly string[] | undefined;
   /**
-   * This node is what there is of the cluster: it waits for nobody to be ready, or to be a member again. Default: true for a
-   * store that knows no other member and is one itself, or has nobody to join or discover.
+   * Treats this node as the whole cluster: it becomes ready, or becomes a member again, without waiting for a peer.
+   * Default: true if the store knows no other member and either is a member itself or has nothing to join or discover.
    */
   readonly alone?: boolean | undefined;
-  /** The node was removed from its cluster, and is invited back: it takes a new id. Refused with `NotRemoved` otherwise. */
+  /** Lets a removed node return to its cluster under a new id. Throws `NotRemoved` if the node was not removed. */
   readonly rejoin?: boolean | undefined;
-  /** How many members a write waits for, and `refresh` asks, by default; see `WriteOptions.w`. */
+  /**
+   * The default number of members that a write waits for (`w`) and that `refresh` reads from (`r`). See
+   * `WriteOptions.w`.
+   */
   readonly w?: Level | undefined;
   readonly r?: Level | undefined;
-  /** Default: nothing is logged. */
+  /** Receives the store's log messages. Default: no logging. */
   readonly logger?: Logger | undefined;
   /**
-   * How often peers are talked to: `lan` (default), `fast`, `wan`, or single values over those of `lan`. Shorter finds losses
-   * and dead peers sooner, longer saves idle traffic and forgives slow links.
+   * Sync timing: a preset (`lan`, the default, `fast` or `wan`), or individual values that override `lan`. Shorter
+   * intervals detect lost messages and dead peers sooner. Longer ones reduce idle traffic and tolerate slow links.
    */
   readonly pace?: PaceName | Partial<Pace> | undefined;
   /**
-   * Keep the values that are replaced or deleted here, for `store.inspect().explain()`: the last `entries` of them (1–100,000),
-   * and `bytes` in all (1 KiB–1 GiB, default 16 MiB). Never replicated; each costs a write of its size. Opening the store
-   * without it forgets them. Default: none are kept.
+   * Keeps values that were overwritten or deleted, so that `store.inspect().explain()` can show them. The journal holds
+   * the last `entries` values (1–100,000), up to `bytes` in total (1 KiB–1 GiB, default 16 MiB). It is not replicated,
+   * and each entry costs a write of its size. Opening the store without this option erases the journal. Default: no
+   * journal.
    */
   readonly journal?: JournalOptions | undefined;
   /**
-   * When a member is suspected and when it is down, and how often heartbeats are sent (docs/internals/FAILURE-DETECTION.md): `lan`,
-   * `fast`, `wan`, or single values over those of `lan`. One choice for the whole cluster. Default: as `pace` is named.
+   * Failure detector settings: the heartbeat interval, and when a member becomes suspect or down
+   * (docs/internals/FAILURE-DETECTION.md). A preset (`lan`, `fast` or `wan`), or individual values that override `lan`.
+   * Use the same settings on every member. Default: the preset named by `pace`, else `lan`.
    */
   readonly detector?: PaceName | Partial<DetectorOptions> | undefined;
 }
@@ -98,38 +124,40 @@ export interface JournalOptions {
 export type PaceName = keyof typeof DETECTOR_PRESETS;
 
 export interface SwarmOptions {
-  /** Nodes of the distributed hash table to begin with; default: hyperswarm's public ones. */
+  /** Bootstrap nodes of the distributed hash table. Default: hyperswarm's public nodes. */
   readonly bootstrap?: readonly { readonly host: string; readonly port: number }[] | undefined;
 }
 
 export interface ListenOptions {
-  /** 0: any free port; see `Store.address` for which. */
+  /** The TCP port. 0 picks a free port, which `Store.address` reports. */
   readonly port: number;
-  /** Default `127.0.0.1`: this machine alone. Anything else needs a `key` (`KeyRequired`). */
+  /**
+   * The address to bind. Default: `127.0.0.1`. A non-loopback address requires `key`, or `open` throws `KeyRequired`.
+   */
   readonly host?: string | undefined;
-  /** Connections of peers at a time, 1–10,000; more are turned away. Each costs its buffers, up to 1 MiB. Default 256. */
+  /** The maximum number of peer connections, 1–10,000. Each uses up to 1 MiB of buffers. Default: 256. */
   readonly connectionsMax?: number | undefined;
   /**
-   * Origins of web pages that may use the HTTP API, each with a token: `https://app.example`; at most 100. Needs a `key`.
-   * Default: pages of this node's own origin alone.
+   * Web origins that may call the HTTP API with a token, such as `https://app.example`; at most 100. Requires `key`.
+   * Default: only this node's own origin.
    */
   readonly cors?: readonly string[] | undefined;
   /**
-   * The directory of a web app: its files are there for everybody who reaches the port, at every path that is not the API's
-   * (docs/reference/HTTP.md, "A web app"). Default: none.
+   * A directory of static files to serve at every path outside the API. The files are public to anyone who can reach
+   * the port. See docs/reference/HTTP.md. Default: none.
    */
   readonly serve?: string | undefined;
-  /** Files with a certificate and its key, PEM: speaks https and wss, and nothing else. */
+  /** Paths of a PEM certificate and its private key. The port then accepts only https and wss. */
   readonly tls?: { readonly cert: string; readonly key: string } | undefined;
 }
 
-/** The options, checked, with every default in its place. */
+/** Validated options, with defaults applied. */
 export interface Config {
   readonly dir: string | null;
   readonly storage: 'memory' | Storage | null;
   readonly durability: Durability;
   readonly name: string;
-  /** `name` is not a default. */
+  /** True if the user supplied `name`. */
   readonly isNameGiven?: boolean;
   readonly role: Role;
   readonly interests: readonly string[] | undefined;
@@ -138,7 +166,7 @@ export interface Config {
   readonly listen: ListenConfig | null;
   readonly key: ClusterKey | null;
   readonly token: Token | null;
-  /** null: does not look around. Without a port, that of multicast DNS. */
+  /** Null if discovery is off. `port` defaults to the multicast DNS port. */
   readonly discovery: { readonly port?: number | undefined } | null;
   readonly swarm: SwarmOptions | null;
   readonly addresses: readonly string[] | null;
@@ -199,23 +227,24 @@ type Shared =
   | 'journal'
   | 'isWan';
 
-/** Throws `InvalidOption` where these are no options at all, or one has a name that none has. */
+/** Throws `InvalidOption` if `options` is not an object or contains an unknown name. */
 export function checkOptionNames(options: OpenOptions): void {
   if (typeof options !== 'object' || options === null) throw invalid('options', options, 'an object');
   checkNames(options, OPTION_NAMES);
 }
 
-/** What means the same everywhere. Throws `InvalidOption`. */
+/** Validates the options that all platforms share. Throws `InvalidOption`. */
 export function checkShared(options: OpenOptions, role: Role): Pick<Config, Shared> {
   const { interests, cluster, logger, alone, rejoin = false, w, r, journal } = options;
   if (interests !== undefined) {
     checkPrefixes('interests', interests, role);
   }
   if (cluster !== undefined) check('cluster', cluster, isHex32(cluster), '32 hexadecimal digits');
-  if (logger !== undefined) check('logger', logger, isLogger(logger), 'an object with debug, info, warn and error');
+  if (logger !== undefined)
+    check('logger', logger, isLogger(logger), 'an object with debug, info, warn and error methods');
   check('alone', alone, alone === undefined || typeof alone === 'boolean', 'true or false');
   check('rejoin', rejoin, typeof rejoin === 'boolean', 'true or false');
-  // Whether there are enough members can change; whether it is a level at all cannot.
+  // Check only that these are valid levels. The number of members can change later.
   if (w !== undefined) requiredCount(w, Number.MAX_SAFE_INTEGER, 'w');
   if (r !== undefined) requiredCount(r, Number.MAX_SAFE_INTEGER, 'r');
   const pace = checkPace(options.pace ?? 'lan');
@@ -236,24 +265,24 @@ export function checkShared(options: OpenOptions, role: Role): Pick<Config, Shar
   };
 }
 
-/** Those that a leaf is to hold. */
+/** Validates the key prefixes that a leaf should hold. */
 export function checkPrefixes(name: string, prefixes: readonly string[], role: Role): void {
   const isPrefix = (each: unknown): boolean => isText(each) && each.length <= PATH_BYTES_MAX;
   check(
     name,
     prefixes,
     isList(prefixes) && prefixes.every(isPrefix),
-    'a list of 1–100 key prefixes, of at most 1,024 characters each',
+    'a list of 1–100 key prefixes of up to 1,024 characters',
   );
-  check(name, prefixes, role === 'leaf', "given with role 'leaf' only: a member holds every key");
+  check(name, prefixes, role === 'leaf', "omitted unless role is 'leaf': members hold all keys");
 }
 
 export function checkName(name: string): string {
-  check('name', name, isText(name) && name.length > 0 && name.length <= NAME_CHARS_MAX, '1–64 characters of text');
+  check('name', name, isText(name) && name.length > 0 && name.length <= NAME_CHARS_MAX, 'a string of 1–64 characters');
   return name;
 }
 
-/** Half a minute of deleting them when the store is opened without a journal, at most. */
+/** Erasing this many entries takes up to half a minute when the store is opened without a journal. */
 const JOURNAL_ENTRIES_MAX = 100_000;
 const JOURNAL_BYTES_DEFAULT = 16 * 2 ** 20;
 const JOURNAL_BYTES_MAX = 2 ** 30;
@@ -267,7 +296,7 @@ function checkJournal(journal: JournalOptions): JournalBounds {
 }
 
 function checkJoin(join: readonly string[]): string[] {
-  check('join', join, Array.isArray(join) && join.length <= LIST_MAX, 'a list of at most 100 addresses');
+  check('join', join, Array.isArray(join) && join.length <= LIST_MAX, 'a list of at most 100 URLs');
   return join.map((text) => {
     checkUrl('join', text);
     return text;
@@ -279,7 +308,7 @@ export function checkUrl(option: string, text: string): string {
     syncUrl(text);
     return text;
   } catch {
-    throw invalid(option, text, 'addresses such as http://192.168.1.7:7717');
+    throw invalid(option, text, 'a URL such as http://192.168.1.7:7717');
   }
 }
 
@@ -289,7 +318,7 @@ const PACES: Readonly<Record<PaceName, Partial<Pace>>> = {
   wan: { roundDelayMs: 500, checkMs: 15_000, silenceMs: 45_000 },
 };
 
-/** Each value's least; the most is a day. The least of `checkMs` keeps an idle link from being a busy one. */
+/** The minimum of each value; the maximum is one day. The minimum of `checkMs` keeps an idle link quiet. */
 const PACE_MIN: Readonly<Record<keyof Pace, number>> = {
   roundDelayMs: 0,
   checkMs: 10,
@@ -299,12 +328,12 @@ const PACE_MIN: Readonly<Record<keyof Pace, number>> = {
   scrubMs: 10,
 };
 const SILENCE_MS = 15_000;
-/** A link lives through the loss of a heartbeat. */
+/** A link must survive one lost heartbeat. */
 const SILENCE_HEARTBEATS_MIN = 2.5;
 const PACE_MS_MAX = 24 * 60 * 60 * 1_000;
 
 function checkPace(pace: PaceName | Partial<Pace>): Partial<Pace> {
-  const expected = "'lan', 'fast', 'wan', or an object of milliseconds";
+  const expected = "'lan', 'fast', 'wan' or an object of durations in ms";
   if (typeof pace === 'string') {
     check('pace', pace, Object.hasOwn(PACES, pace), expected);
     return PACES[pace];
@@ -314,14 +343,14 @@ function checkPace(pace: PaceName | Partial<Pace>): Partial<Pace> {
     const least = PACE_MIN[name as keyof Pace];
     if (least === undefined) throw invalid(`pace.${name}`, name, `one of ${Object.keys(PACE_MIN).join(', ')}`);
     const isPossible = typeof ms === 'number' && ms >= least && ms <= PACE_MS_MAX;
-    check(`pace.${name}`, ms, isPossible, `milliseconds from ${least} to ${PACE_MS_MAX}`);
+    check(`pace.${name}`, ms, isPossible, `from ${least} to ${PACE_MS_MAX} ms`);
   }
   return pace;
 }
 
 function checkSilence({ silenceMs = SILENCE_MS }: Partial<Pace>, { heartbeatS }: DetectorOptions): void {
   const least = SILENCE_HEARTBEATS_MIN * 1_000 * heartbeatS;
-  check('pace.silenceMs', silenceMs, silenceMs >= least, `${least} or more, with a heartbeat every ${heartbeatS} s`);
+  check('pace.silenceMs', silenceMs, silenceMs >= least, `at least ${least} with a heartbeat every ${heartbeatS} s`);
 }
 
 const isHex32 = (value: unknown): boolean => typeof value === 'string' && /^[0-9a-f]{32}$/.test(value);

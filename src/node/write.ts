@@ -1,10 +1,10 @@
 /**
- * What a write returns, and what it resolves to.
+ * The `Write` that every write returns, and the `Receipt` that it resolves to.
  *
- * A store takes tens of thousands of writes a second, and a promise for each, asked for or not, would cost more than the
- * write. So a `Write` is a thenable that makes nothing before it is awaited: then it waits for the commit that it shares with
- * others (group-commit.ts). A write that nobody awaits cannot become an unhandled rejection: the commit counts those, and the
- * store raises its `error` event for them.
+ * A store accepts tens of thousands of writes per second, and a promise for each would cost more than the write itself.
+ * `Write` is therefore a thenable that creates no promise until it is awaited. It then waits for the commit that it
+ * shares with other writes (group-commit.ts). A write that is never awaited cannot cause an unhandled rejection: the
+ * commit counts such writes, and the store reports them in its `error` event.
  */
 import { Clock, dotsOf } from '../../crdts/clock.ts';
 import { type Actor, type Dot, formatActor } from '../../crdts/dot.ts';
@@ -13,67 +13,75 @@ import type { Level } from '../quorum/levels.ts';
 import type { Commit } from './group-commit.ts';
 import type { Scope } from './scope.ts';
 
-/** What an awaited write resolves to. */
+/** The result of an awaited write. */
 export interface Receipt {
-  /** The names of its events, `actor:n` each; none when there was nothing to do (removing what is not there). */
+  /**
+   * The write's dots (event ids), each as `actor:n`. Empty if the write changed nothing, such as removing an absent
+   * element.
+   */
   readonly dots: readonly string[];
-  /** It is on disk, as the store's `durability` says. */
+  /** The write is on disk, to the degree set by the store's `durability` option. */
   readonly durable: true;
-  /** Ids of the members that were waited for and have it on disk too; none where nobody was. */
+  /** Ids of the members that acknowledged the write as durable. Empty if the write did not wait for other members. */
   readonly acknowledged: readonly string[];
   /**
-   * Waits until more members have it, durable: see `ReplicatedOptions`. Resolves with who they are. Rejects with
-   * `QuorumNotReached` when the time is over (the write stays, and spreads as always), `QuorumImpossible` when there are
-   * too few members, `InvalidOption`, `StorageClosed`, and the signal's reason.
+   * Waits until more members have stored the write durably, and resolves with their ids. See `ReplicatedOptions`.
+   *
+   * Rejects with `QuorumNotReached` on timeout; the write is not undone and continues to replicate. Also rejects with
+   * `QuorumImpossible` if the cluster has too few members, `InvalidOption`, `StorageClosed`, or the signal's reason.
    */
   replicated(options?: ReplicatedOptions): Promise<Replication>;
 }
 
 export interface ReplicatedOptions {
-  /** How many members, this one included when it is one. Default `quorum`: more than half of them. */
+  /**
+   * How many members must have the write, including this node if it is a member. Default: `quorum` (more than half).
+   */
   readonly copies?: Level | undefined;
-  /** ms to wait at most, 1 or more; default 5,000. */
+  /** Maximum wait in milliseconds, at least 1. Default: 5,000. */
   readonly timeoutMs?: number | undefined;
   readonly signal?: AbortSignal | undefined;
   readonly scope?: Scope | undefined;
 }
 
-/** Who answered. */
+/** Which members answered a quorum request. */
 export interface Replication {
-  /** Ids of members. */
+  /** Ids of the members that answered. */
   readonly acknowledged: readonly string[];
-  /** Of the other members, those that are down or slow among them. */
+  /** Ids of the remaining members, including those that are down or slow. */
   readonly missing: readonly string[];
 }
 
-/** For those who make writes: waits for members to have some dots; as a clock, of this node. */
+/** Waits until members have the given dots. If the dots are given as a clock, they must be this node's own. */
 export type Replicate = (dots: readonly Dot[] | Clock, options: ReplicatedOptions) => Promise<Replication>;
 
 /**
- * A write, done here and on its way to the disk. Await it to know that it is durable; or do not, and listen to the store's
- * `error` event. Awaiting it twice is fine.
+ * A write that has been applied locally and is being committed. Await it to know that it is durable, or ignore it and
+ * listen for the store's `error` event. It can be awaited more than once.
  */
 export class Write implements PromiseLike<Receipt> {
-  /** Absent for what is written inside a batch, until the batch has ended, and for what goes on for longer. */
+  /** Undefined until the enclosing batch ends, or until a sliced removal finishes. */
   #commit: Commit | undefined;
   #dots: readonly Dot[] | Clock = [];
-  /** Resolves once it has one. */
+  /** Resolves when `#commit` is set. */
   readonly #settled: Promise<void> | undefined;
   #isAwaited = false;
-  /** Of what goes on for longer: resolves once it is as durable as any other write, and so goes on whatever happens. */
+  /** Internal, for a sliced removal: resolves when the removal is durably recorded and so is certain to complete. */
   noted?: (() => Promise<void>) | undefined;
-  /** Of a page: who tells what became of it, when this store could not. Rejects with the error when nobody can. */
+  /**
+   * Internal, for browsers: gets the outcome from the next store if this one failed. Rejects if the outcome is unknown.
+   */
   successor?: ((error: HearsayError) => Promise<Receipt>) | undefined;
   readonly #replicate: Replicate;
   #replication: Promise<Replication> | undefined;
 
-  /** `settled`: of one that is settled in a later turn. */
+  /** `settled` is given for a write that joins a commit in a later turn. */
   constructor(replicate: Replicate, settled?: Promise<void>) {
     this.#replicate = replicate;
     this.#settled = settled;
   }
 
-  /** For those who make writes: from now on it is part of `commit`, as these events. Once. */
+  /** Internal: attaches the write and its dots to `commit`. Call once. */
   settle(commit: Commit, dots: readonly Dot[] | Clock): this {
     commit.count('write');
     this.#commit = commit;
@@ -81,30 +89,30 @@ export class Write implements PromiseLike<Receipt> {
     return this;
   }
 
-  /** For those who make writes: whoever awaits it waits for `replication` as well, and is told of the last one. */
+  /** Internal: makes the write also wait for `replication`. The receipt reports the last one that was added. */
   waitingFor(replication: Promise<Replication>): this {
     const before = this.#replication;
     this.#replication = before === undefined ? replication : before.then(() => replication);
-    // Nobody may be waiting: then it is only not known to be where it was to be.
+    // The write may never be awaited, and a missed quorum must not become an unhandled rejection.
     for (const promise of [replication, this.#replication]) promise.catch(() => {});
     return this;
   }
 
-  /** For those who make writes: its events. */
+  /** Internal: the write's dots. */
   get dots(): readonly Dot[] {
     return this.#dots instanceof Clock ? [...dotsOf(this.#dots)] : this.#dots;
   }
 
   /**
-   * Rejects with `StorageFailed` or `StorageFull` when the disk did not take it: it is lost then, here and everywhere. With a
-   * `w`, also as `Receipt.replicated` does: then it is here, and spreads.
+   * Rejects with `StorageFailed` or `StorageFull` if the commit fails. The write is then lost, and no peer has it. With
+   * `w`, also rejects like `Receipt.replicated`; the write is then durable locally and continues to replicate.
    */
   // oxlint-disable-next-line unicorn/no-thenable -- being awaited is what it is for
   then<Kept = Receipt, Lost = never>(
     onDurable?: ((receipt: Receipt) => Kept | PromiseLike<Kept>) | null,
     onFailed?: ((error: HearsayError) => Lost | PromiseLike<Lost>) | null,
   ): Promise<Kept | Lost> {
-    // A batch ends in the turn it began in.
+    // A batch ends in the turn in which it began.
     if (this.#commit === undefined)
       return (this.#settled ?? Promise.resolve()).then(() => this.then(onDurable, onFailed));
     if (!this.#isAwaited) {
@@ -158,7 +166,7 @@ class WriteReceipt implements Receipt {
   }
 }
 
-/** Of a million events the names are made when somebody looks at them. */
+/** A large removal can have a million dots, so their strings are built on first access. */
 function receiptOfMany(
   events: Clock,
   replicate: Replicate,
@@ -176,7 +184,7 @@ function receiptOfMany(
   };
 }
 
-/** The last so many, in their order. */
+/** Returns the last `count` dots, in order. */
 function latestOf(events: Clock, count: number): Dot[] {
   const runs: { readonly actor: Actor; readonly from: number; readonly to: number }[] = [];
   events.forEach((actor, from, to) => runs.push({ actor, from, to }));
@@ -186,7 +194,7 @@ function latestOf(events: Clock, count: number): Dot[] {
   return latest.toReversed();
 }
 
-/** The texts of one run's dots differ in their numbers alone. */
+/** All dots of one run share an actor, so its text is cached. */
 let lastActor: Actor | undefined;
 let lastActorText = '';
 

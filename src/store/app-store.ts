@@ -1,9 +1,9 @@
-/** What an app's own functions take for a store, wherever it comes from. */
+/** The store type for application functions that should work with any kind of store. */
 import type { Handles } from '../../crdts/handles.ts';
 
 /**
- * Reads, writes and batches: what `open` gives, a view and a session of it, the store inside a batch, and the one that
- * `testConvergence` has its actions use. A function of yours that takes this one works with all of them, and can be tested:
+ * The reads, writes and batches common to a store, a view, a session, the store inside a batch and the simulated store
+ * of `testConvergence`. A function that takes an `AppStore` works with all of them:
  *
  *     const buy = <W>(store: AppStore<W>, item: string): W =>
  *       store.batch(() => {
@@ -11,9 +11,9 @@ import type { Handles } from '../../crdts/handles.ts';
  *         store.counter('bought').add(1);
  *       });
  *
- * `W` is what a write returns: a `Write`, which can be awaited, or nothing in a test.
+ * `W` is the result of a write: an awaitable `Write`, or nothing in a test.
  */
 export interface AppStore<W = unknown> extends Handles<W> {
-  /** As `Store.batch`. */
+  /** See `Store.batch`. */
   batch(compose: (store: AppStore<W>) => unknown): W;
 }

@@ -1,11 +1,11 @@
 /**
- * A batch while it is being put together: edits, and what reads inside the batch see of them.
+ * A batch under construction: its edits, and their effect on reads inside the batch.
  *
- * Nothing is written before the batch is whole, so that one that throws half-way leaves nothing behind. Reads must see it
- * all the same (`if (!set.has(x)) set.add(x)` inside a batch), so before a read the edits are tried out, on the records
- * as the batch has left them so far, with dots that will never be used. What is written in the end are the edits
- * themselves, decided again with real dots; nothing can come in between, since a batch is one synchronous call. A batch
- * that reads nothing, as bulk loads do, tries out nothing.
+ * Nothing is written until the batch is complete, so a batch that throws halfway leaves no trace. Reads inside the
+ * batch must still see its writes, as in `if (!set.has(x)) set.add(x)`. Before a read, the pending edits are therefore
+ * applied to an overlay, using provisional dots. At the end, the same edits are evaluated again with real dots and
+ * written. Nothing can intervene, because a batch is one synchronous call. A batch that never reads, such as a bulk
+ * load, builds no overlay.
  */
 import { readStored } from '../../crdts/corruption.ts';
 import type { Dot } from '../../crdts/dot.ts';
@@ -17,13 +17,13 @@ import type { Path } from '../../crdts/path.ts';
 import { type Entry, NO_BYTES } from '../../crdts/record.ts';
 import { BATCH_BYTES_MAX, BATCH_OPERATIONS_MAX } from '../node/limits.ts';
 
-/** What the batch is laid over. */
+/** The data underneath the overlay. */
 export interface DraftBase {
   entries(path: Path): readonly Entry[];
   scan(start: Path, end: Path, reverse: boolean): Iterable<readonly [Path, readonly Entry[]]>;
-  /** The next event number of the actor that will write the batch; any actor while there is none. */
+  /** The next dot of the actor that will write the batch, or of a placeholder if there is no actor yet. */
   nextDot(): Dot;
-  /** As of `Host`. They are told of what is read otherwise within the batch. */
+  /** See `Host`. The draft notifies the lists of each change to the overlay. */
   lists?(): Lists | undefined;
 }
 
@@ -38,14 +38,14 @@ export class Draft {
   readonly #base: DraftBase;
   readonly #max: DraftMax;
   readonly edits: Edit[] = [];
-  /** So many of them were tried out. */
+  /** How many edits have been applied to the overlay. */
   #triedCount = 0;
   readonly #records = new Map<Path, readonly Entry[]>();
   /** The paths of `#records`, in order. */
   readonly #paths = new MemoryStore();
   #byteCount = 0;
 
-  /** `max`: beyond it `BatchTooLarge` is thrown. */
+  /** Exceeding `max` throws `BatchTooLarge`. */
   constructor(base: DraftBase, max: DraftMax = BATCH_MAX) {
     this.#base = base;
     this.#max = max;
@@ -56,13 +56,13 @@ export class Draft {
     return this.#entries(path);
   }
 
-  /** As of `Host`. */
+  /** See `Host`. */
   get lists(): Lists | undefined {
     this.#tryAll();
     return this.#base.lists?.();
   }
 
-  /** From now on everything is read as it is without the batch. */
+  /** Reverts the lists to their state without the batch. */
   end(): void {
     const lists = this.#base.lists?.();
     if (lists === undefined || lists.isEmpty) return;
@@ -73,7 +73,7 @@ export class Draft {
     return this.#records.get(path) ?? this.#base.entries(path);
   }
 
-  /** As of `Host`: what is written while this is read may be seen or not. */
+  /** See `Host`. Writes made during the scan may or may not be visible. */
   *scan(start: Path, end: Path, reverse = false): Generator<readonly [Path, readonly Entry[]]> {
     this.#tryAll();
     const own = this.#paths.range(start, end, { reverse });
@@ -88,11 +88,11 @@ export class Draft {
     for (; next.done !== true; next = own.next()) yield [next.value[0], this.#entries(next.value[0])];
   }
 
-  /** Throws `BatchTooLarge`; then the batch is beyond saving. */
+  /** Throws `BatchTooLarge`, after which the draft is unusable. */
   add(edits: readonly Edit[]): void {
     for (const edit of edits) {
       this.edits.push(edit);
-      // As for a record that is not there: what a value adds is known without reading the record it replaces.
+      // Evaluate against an empty record, which gives the size without a read.
       this.#byteCount += edit.path.length + (edit.decide([], this.#dotOf(this.edits.length))?.body.length ?? 0);
       if (this.edits.length > this.#max.operations || this.#byteCount > this.#max.bytes) throw tooLarge();
     }
@@ -116,8 +116,8 @@ export class Draft {
     const decision = readStored(path, () => decide(before, dot));
     if (decision === null) return;
     const { keep, kind, body, expires } = decision;
-    // The greatest time: it is later than everything it saw, and what it did not see is not in this draft.
-    // All fields by name: V8 takes microseconds for `{ ...dot, … }`.
+    // Use the maximum time: the edit is later than every dot it saw, and the draft contains no others.
+    // List the fields explicitly, because `{ ...dot, … }` takes microseconds in V8.
     const after = [...keep, { actor, n, time: Number.MAX_SAFE_INTEGER, kind, body, expires }];
     this.#records.set(path, after);
     this.#base.lists?.()?.changed(path, before, after);
@@ -131,7 +131,7 @@ function isBefore(left: Path, right: Path, reverse: boolean): boolean {
 
 function tooLarge(): HearsayError {
   const text =
-    `a batch is limited to ${BATCH_OPERATIONS_MAX} operations and ${BATCH_BYTES_MAX} bytes, and this one is larger. ` +
-    'Nothing of it was written: split it.';
+    `The batch exceeds ${BATCH_OPERATIONS_MAX} operations or ${BATCH_BYTES_MAX} bytes. ` +
+    'Nothing was written. Split the batch.';
   return new HearsayError('BatchTooLarge', text, { operationsMax: BATCH_OPERATIONS_MAX, bytesMax: BATCH_BYTES_MAX });
 }

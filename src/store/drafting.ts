@@ -1,6 +1,6 @@
 /**
- * Batches while they are put together, for a host of handles: whatever is written or read meanwhile belongs to the batch.
- * A batch inside a batch is part of it; what fails inside one, fails it as a whole, also where that was caught.
+ * Tracks the batch that a host is building. Every read and write during that time belongs to the batch. A nested batch
+ * is part of the outer one, and an error in it fails the whole batch even if the caller catches it.
  */
 import type { Edit } from '../../crdts/engine.ts';
 import { HearsayError } from '../../crdts/error.ts';
@@ -20,19 +20,19 @@ export class Drafting {
     this.#base = base;
   }
 
-  /** The batch that is being put together: what reads have to go by. null: there is none. */
+  /** The current batch, which reads must go through. Null outside a batch. */
   get draft(): Draft | null {
     return this.#open?.draft ?? null;
   }
 
-  /** Adds to the batch, of which there must be one. Throws `BatchTooLarge`. */
+  /** Adds edits to the current batch, which must exist. Throws `BatchTooLarge`. */
   add(edits: readonly Edit[]): void {
     this.#attempt(() => this.#open?.draft.add(edits));
   }
 
   /**
-   * What `compose` writes, to be carried out at once; nothing when it was part of a batch around it. Throws
-   * `BatchNotSynchronous`, `BatchTooLarge`, and what `compose` throws.
+   * Runs `compose` and returns its edits, which the caller must apply immediately. Returns no edits for a nested batch.
+   * Throws `BatchNotSynchronous`, `BatchTooLarge`, and any error from `compose`.
    */
   compose(compose: () => unknown): readonly Edit[] {
     if (this.#open !== null) {
@@ -43,7 +43,7 @@ export class Drafting {
     this.#open = open;
     try {
       this.#attempt(() => refuseAsynchronous(compose()));
-      // Also one that was caught inside: half of something is in the draft.
+      // Rethrow even if `compose` caught the error, because the draft holds a partial operation.
       if (open.hasFailed) throw open.error;
       return open.draft.edits;
     } finally {
@@ -68,9 +68,8 @@ export class Drafting {
 
 function refuseAsynchronous(result: unknown): void {
   if (!(result instanceof Promise)) return;
-  // Whatever becomes of it is nobody's any more: what it wrote after its first `await` was no part of the batch.
+  // Ignore the promise's outcome. Writes after its first `await` are not part of the batch.
   result.catch(() => {});
-  const text =
-    'a batch must be composed synchronously, and its function returned a promise: read before, and write in it';
+  const text = 'The batch function returned a promise but must be synchronous. Await before calling batch().';
   throw new HearsayError('BatchNotSynchronous', text);
 }

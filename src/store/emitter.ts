@@ -1,9 +1,11 @@
-/** Who wants to be told of events of a store, in Node as in a page. What a listener throws reaches whoever has told. */
+/** A small event emitter for Node and browsers. An error thrown by a listener propagates to the caller of `emit`. */
 
 type Listener<Values extends readonly unknown[]> = (...values: Values) => void;
 
 export class Emitter<Events extends { readonly [Name in keyof Events]: readonly unknown[] }> {
-  /** Each with what `off` knows it by. Replaced and never changed, so that who is told now is told to the end. */
+  /**
+   * `known` is what `off` matches. The arrays are replaced, never mutated, so that an emit in progress is unaffected.
+   */
   readonly #listeners = new Map<keyof Events, readonly { readonly known: unknown; readonly call: Listener<never> }[]>();
 
   on<Name extends keyof Events>(name: Name, listener: Listener<Events[Name]>, known: unknown = listener): void {
@@ -18,7 +20,7 @@ export class Emitter<Events extends { readonly [Name in keyof Events]: readonly 
     this.on(name, call, listener);
   }
 
-  /** The last one that was added, if it was added several times. */
+  /** If the listener was added several times, removes the last registration. */
   off<Name extends keyof Events>(name: Name, listener: Listener<Events[Name]>): void {
     const listeners = this.#listeners.get(name) ?? [];
     const at = listeners.findLastIndex(({ known }) => known === listener);
@@ -29,13 +31,13 @@ export class Emitter<Events extends { readonly [Name in keyof Events]: readonly 
     return this.#listeners.get(name)?.length ?? 0;
   }
 
-  /** As `emit`, for what comes from others, and where something else has to go on: a listener that throws harms nobody. */
+  /** Like `emit`, but logs a listener's error instead of throwing it. Use it where the caller must continue. */
   emitSafely<Name extends keyof Events>(name: Name, ...values: Events[Name]): void {
     for (const { call } of this.#listeners.get(name) ?? []) {
       try {
         (call as unknown as Listener<Events[Name]>)(...values);
       } catch (error) {
-        console.error(`a listener of ${String(name)} has failed:`, error);
+        console.error(`A ${String(name)} listener threw:`, error);
       }
     }
   }

@@ -1,25 +1,25 @@
 /**
- * Asks, again and again while somebody watches, which times to live have ended. Reads see such an end in the moment it comes,
- * since they compare with the wall clock; but nothing is written then, and a feed tells of what is written. The record is
- * removed a minute or more later (replica/expiry.ts), and by one member alone: too late for whoever shows who is online.
+ * Polls for expired records while a watch is open. Reads notice an expiry immediately because they check the wall
+ * clock. Feeds only report writes, and nothing is written when a record expires. One member removes the record a minute
+ * or more later (replica/expiry.ts), which is too late for uses such as showing who is online.
  */
 import { idle, type Timer } from '../system/timers.ts';
 
-/** Looking costs one read of a range that is mostly empty; and this is how late one is told at most, in ms. */
+/** The polling interval, and so the maximum delay. Each poll reads one range, which is usually empty. */
 const LOOK_MS = 250;
 
 export class ExpiryClock {
   readonly #look: (afterMs: number, nowMs: number) => void;
   #timer: Timer | undefined;
-  /** What ended up to here has been looked at. */
+  /** Expiries up to this time have been checked. */
   #seenMs = 0;
 
-  /** `look`: at what ended after `afterMs` and not after `nowMs`, both wall time. */
+  /** `look` checks for expiries in the wall-clock interval (`afterMs`, `nowMs`]. */
   constructor(look: (afterMs: number, nowMs: number) => void) {
     this.#look = look;
   }
 
-  /** From now on. Idempotent. */
+  /** Starts polling from the current time. Idempotent. */
   start(): void {
     if (this.#timer !== undefined) return;
     this.#seenMs = Date.now();
@@ -34,7 +34,7 @@ export class ExpiryClock {
 
   #tick(): void {
     const afterMs = this.#seenMs;
-    // A wall clock may be put back: then what has ended once will end again.
+    // If the wall clock is set back, records that had expired will expire again.
     this.#seenMs = Date.now();
     if (this.#seenMs > afterMs) this.#look(afterMs, this.#seenMs);
   }

@@ -1,9 +1,9 @@
 /**
- * `store.inspect()`: questions about why things are as they are, answered by one node, or by a directory that was opened to be
- * looked into. The answers are made in src/inspect; here is when: at a moment when everything is sealed, and told only once
- * that is durable. What reads much does so a few milliseconds at a time, and others have their turn in between.
+ * `store.inspect()`: diagnostic queries on a running node or a read-only store. src/inspect computes the results, and
+ * this file schedules the work. A query runs when no batch is open and returns once the data it read is durable. Long
+ * queries yield to the event loop every few milliseconds.
  *
- * All answers are plain values, with `Value`s among them.
+ * All results are plain data and may contain `Value`s.
  */
 import { Engine } from '../../crdts/engine.ts';
 import { HearsayError } from '../../crdts/error.ts';
@@ -52,15 +52,15 @@ import { decodePosition, encodePosition } from '../replica/feed.ts';
 
 export interface InspectorHost {
   subject(): Subject;
-  /** What `read` gives once it is durable, at a moment when everything is sealed. */
+  /** Runs `read` when no batch is open, and resolves once the data it read is durable. */
   batchClosed<Value>(read: () => Value): Promise<Value>;
-  /** All that was written before, at one instant; to be released. */
+  /** Returns a snapshot that includes all earlier writes. The caller must close it. */
   snapshot(): Promise<Snapshot>;
-  /** Lets members send again what is damaged. Throws `RepairNeedsPeer`, and `StorageReadOnly` where no node runs. */
+  /** Has members resend corrupt records. Throws `RepairNeedsPeer`, or `StorageReadOnly` for a read-only store. */
   repair(): void;
-  /** Some value is not what was written, and no member has said yet what it was. */
+  /** True if some value is known to be corrupt and no member has supplied the correct one yet. */
   isDoubtful(): boolean;
-  /** Resolves once every member that is connected has what is here, and the other way round. Throws `Timeout`. */
+  /** Resolves when this node and every connected member have each other's data. Throws `Timeout`. */
   synced(options: { readonly timeoutMs: number; readonly signal?: AbortSignal | undefined }): Promise<void>;
 }
 
@@ -71,44 +71,47 @@ export interface SlowOptions {
 export interface ContentsOptions {
   readonly fields?: readonly string[] | undefined;
   readonly type?: TypeName | undefined;
-  /** Records to count at most, 1 or more; default 1,000. */
+  /** The maximum number of records to count, at least 1. Default: 1,000. */
   readonly limit?: number | undefined;
 }
 
 const CONTENTS_MAX_DEFAULT = 1_000;
 
 export interface VerifyOptions extends SlowOptions {
-  /** Lets members send again what is damaged, and reads everything once more. Default false. */
+  /** Fetches corrupt records from members, then verifies again. Default: false. */
   readonly repair?: boolean | undefined;
 }
 
-/** Records, or dots, that are told of before others have their turn: about 10 ms. */
+/** Records or dots to process before yielding: about 10 ms of work. */
 const PART_MAX = 200;
-/** Reading goes on for so long before others have their turn. */
+/** How long to read before yielding. */
 const SLICE_MS = 5;
-/** Between two words of progress. */
+/** The interval between progress events. */
 const PROGRESS_MS = 100;
-/** What is damaged should be back by then; if not, the report says what is missing. */
+/** How long to wait for a repair. The report lists whatever is still missing after that. */
 const REPAIR_MS = 60_000;
 const DOUBT_LOOK_MS = 50;
 const BELOW_RECORDS =
-  'the file itself is damaged, and no record can be mended in it: with an empty directory the node gets everything from members';
+  'the data file itself is corrupt and cannot be repaired in place; start the node with an empty directory to fetch everything from members';
 const IN_DOUBT =
-  'a value has changed into another, and no member has shown what it was: compare with one that is well (hearsay diff --deep)';
+  'a value is corrupt and no member has supplied the correct one; compare with a healthy member (hearsay diff --deep)';
 
 const inDoubt = (report: VerifyReport): VerifyReport => ({ ...report, isGood: false, notRepaired: IN_DOUBT });
 
-/** Every page throws `InvalidCursor` for an `after` that is no `next`, and all throw `InvalidOption` and `StorageClosed`. */
+/**
+ * Diagnostic queries on a store. Methods can throw `InvalidOption` and `StorageClosed`. Paged methods throw
+ * `InvalidCursor` if `after` is not a valid `next` cursor.
+ */
 export class Inspector {
   readonly #host: InspectorHost;
 
-  /** Not for users: see `Store.inspect`. */
+  /** Internal: use `Store.inspect`. */
   constructor(host: InspectorHost) {
     this.#host = host;
   }
 
   /**
-   * Why what is under `key` reads as it does: record by record, all dots with who wrote them and when, which one wins and why,
+   * Explains the value under `key`. For each record, lists every dot with its writer and time, which dot wins and why,
    * and which members have it. Throws `PathTooLong`, `InvalidValue`, `RecordDamaged`.
    */
   async explain(key: string, options: ExplainOptions = {}): Promise<Explanation> {
@@ -118,13 +121,13 @@ export class Inspector {
     );
   }
 
-  /** What each delete and reset is remembered for, and for whom. */
+  /** Lists the tombstones of deletes and resets, and what each is waiting for before it can be garbage-collected. */
   async pending(options: PageOptions = {}): Promise<PendingDeletes> {
     checkPage(options);
     return this.#host.batchClosed(() => pending(this.#host.subject(), options));
   }
 
-  /** What this store has seen, by actor and node. */
+  /** Reports the events that this store has seen, by actor and node. */
   async clock(options: PageOptions = {}): Promise<ClockAnswer> {
     checkPage(options);
     return this.#host.batchClosed(() => {
@@ -135,8 +138,8 @@ export class Inspector {
   }
 
   /**
-   * What this store has seen and a holder of `clock` has not: records, and deletes. Work in proportion to that. Throws
-   * `InvalidClock`, `RecordDamaged`.
+   * Lists the records and deletes that this store has seen and that `clock` does not cover. The cost is proportional to
+   * the difference. Throws `InvalidClock`, `RecordDamaged`.
    */
   async differences(clock: string, options: PageOptions = {}): Promise<Differences> {
     checkPage(options);
@@ -147,23 +150,29 @@ export class Inspector {
     return { ...page, items: joined(page.items) };
   }
 
-  /** Digests of the contents in 256 buckets, by reading all of them: for stores whose clocks are equal. Throws `RecordDamaged`. */
+  /**
+   * Scans the whole store and returns a digest for each of 256 buckets. Use it to compare stores whose clocks are
+   * equal. Throws `RecordDamaged`.
+   */
   async digests({ signal }: SlowOptions = {}): Promise<BucketDigests> {
     return this.#slowly(bucketDigests(this.#host.subject()), signal);
   }
 
-  /** A digest of each record in some of those buckets, 0–255. */
+  /** Returns a digest of each record in the given buckets (0–255). */
   async recordDigests(
     buckets: readonly number[],
     { signal, ...options }: PageOptions & SlowOptions = {},
   ): Promise<RecordDigests> {
     checkPage(options);
     const isFine = buckets.every((bucket) => Number.isInteger(bucket) && bucket >= 0 && bucket < PATH_BUCKETS);
-    if (!isFine) throw invalidOption('buckets', `numbers from 0 to ${PATH_BUCKETS - 1}`);
+    if (!isFine) throw invalidOption('buckets', `integers from 0 to ${PATH_BUCKETS - 1}`);
     return this.#slowly(recordDigests(this.#host.subject(), new Set(buckets), options), signal);
   }
 
-  /** Records with conflicts, large ones, or those that expire soon. A page reads a bounded number of records: it may be empty, with a `next`. */
+  /**
+   * Finds records that have conflicts, are large or expire soon. Each page scans a limited number of records, so an
+   * empty page can still have a `next` cursor.
+   */
   async find({ signal, ...options }: FindOptions & SlowOptions): Promise<Found> {
     checkPage(options);
     if (!FINDABLE.includes(options.what)) throw invalidOption('what', `one of ${FINDABLE.join(', ')}`);
@@ -171,19 +180,19 @@ export class Inspector {
   }
 
   /**
-   * A page of keys, or of the fields of a map, with an item for each type under a name. As what handles read, it is not waited
-   * for until it is durable. Throws `PathTooLong`, `InvalidValue`, `RecordDamaged`, and the signal's reason.
+   * Lists a page of keys or map fields, with one item per type under each name. Like a handle, it can return data that
+   * is not yet durable. Throws `PathTooLong`, `InvalidValue`, `RecordDamaged`, or the signal's reason.
    */
   list({ signal, ...options }: ListOptions & SlowOptions = {}): Promise<ThingPage> {
     return inTurns(listThings(this.#host.subject(), options), signal);
   }
 
-  /** A page of the elements of a set; otherwise as `list`. */
+  /** Lists a page of a set's elements. Durability and errors are as for `list`. */
   elements(key: string, { signal, ...options }: ElementOptions & SlowOptions): Promise<ElementPage> {
     return inTurns(listElements(this.#host.subject(), key, options), signal);
   }
 
-  /** All that lives under a key, or a field, an item for each type; otherwise as `list`. */
+  /** Returns the values under a key or field, one item per type. Durability and errors are as for `list`. */
   things(
     key: string,
     { signal, fields = [] }: Pick<WholeOptions, 'fields'> & SlowOptions = {},
@@ -191,12 +200,15 @@ export class Inspector {
     return inTurns(thingsOf(this.#host.subject(), key, fields), signal);
   }
 
-  /** All of a set or map as one value, undefined where it is too large for one answer; otherwise as `list`. */
+  /**
+   * Returns a whole set or map as one value, or undefined if it is too large for one response. Durability and errors
+   * are as for `list`.
+   */
   whole(key: string, { signal, ...options }: WholeOptions & SlowOptions): Promise<Value | undefined> {
     return inTurns(wholeOf(this.#host.subject(), key, options), signal);
   }
 
-  /** How many records are under a key, of every type or of one, and about how many bytes they take; counted up to a limit. */
+  /** Counts the records under a key, up to `limit`, and estimates their size. Set `type` to count only one type. */
   contents(key: string, { fields = [], type, limit = CONTENTS_MAX_DEFAULT }: ContentsOptions = {}): Contents {
     const prefix = prefixOf(key, fields);
     const whole = type === undefined ? prefix : typed(prefix, type);
@@ -204,14 +216,16 @@ export class Inspector {
   }
 
   /**
-   * Reads everything that is on the disk, and holds it against itself: says how far it is, and at the end what is damaged, and
-   * what that means. With `repair`, of a store that is damaged: members send it again what it lost, nothing else is changed
-   * anywhere, and a second report follows. The work of minutes for millions of records, while the store goes on.
+   * Checks all stored data for consistency. Yields progress events, then a report of any corruption and its
+   * consequences.
+   *
+   * With `repair`, a corrupt store fetches the lost data from members and yields a second report. Nothing else changes
+   * on any node. Verification takes minutes for millions of records, and the store stays available meanwhile.
    */
   async *verify({ repair = false, signal }: VerifyOptions = {}): AsyncGenerator<VerifyEvent, void> {
     const found = yield* this.#verifyOnce(signal);
     const report = reportOf(found);
-    // Records and sums may be well in themselves, and one value still not the one that was written.
+    // A value can be wrong even if the records and the fingerprint are consistent with each other.
     const isDoubtful = this.#host.isDoubtful();
     if (!repair || (report.isGood && !isDoubtful))
       return yield { event: 'report', data: isDoubtful ? inDoubt(report) : report };
@@ -245,7 +259,7 @@ export class Inspector {
     }
   }
 
-  /** Why it could not be; null: what members have is here again, as far as they have brought it in time. */
+  /** Returns why the repair could not start, or null once members have resent their data or the time is up. */
   async #repair(signal: AbortSignal | undefined): Promise<string | null> {
     try {
       this.#host.repair();
@@ -257,7 +271,7 @@ export class Inspector {
     await this.#host.synced({ timeoutMs: REPAIR_MS, signal }).catch((error: unknown) => {
       if ((error as HearsayError).code !== 'Timeout') throw error;
     });
-    // Members compare contents with their next checks, seconds from now.
+    // Members compare contents at their next periodic check, within seconds.
     while (this.#host.isDoubtful() && performance.now() < endMs) {
       signal?.throwIfAborted();
       await new Promise((resolve) => setTimeout(resolve, DOUBT_LOOK_MS));
@@ -265,7 +279,7 @@ export class Inspector {
     return null;
   }
 
-  /** One page, read in smaller ones with turns between them, each at a moment when everything is sealed. */
+  /** Reads one page in smaller parts and yields between them. Each part is read when no batch is open. */
   async #inParts<Answer extends Page<unknown>>(
     { after, limit = LIMIT_DEFAULT }: PageOptions,
     read: (part: PageOptions, budget: ValueBudget) => Answer,
@@ -285,12 +299,12 @@ export class Inspector {
 
   async #slowly<Result>(work: Generator<void, Result>, signal: AbortSignal | undefined): Promise<Result> {
     const result = await inTurns(work, signal);
-    // What was read before is durable no later than this.
+    // Wait until everything that was read is durable.
     return this.#host.batchClosed(() => result);
   }
 }
 
-/** A record whose dots are in several parts is one item. */
+/** Merges the items of a record whose dots were split across parts. */
 function joined(items: readonly DifferingRecord[]): DifferingRecord[] {
   const byPath = new Map<string, DifferingRecord>();
   for (const item of items) {
@@ -302,9 +316,9 @@ function joined(items: readonly DifferingRecord[]): DifferingRecord[] {
 
 function checkPage({ limit, after }: PageOptions): void {
   const isCount = limit === undefined || (Number.isInteger(limit) && limit >= 1 && limit <= LIMIT_MAX);
-  if (!isCount) throw invalidOption('limit', `a whole number from 1 to ${LIMIT_MAX}`);
-  if (after !== undefined && typeof after !== 'string') throw invalidOption('after', 'the next of a page');
+  if (!isCount) throw invalidOption('limit', `an integer from 1 to ${LIMIT_MAX}`);
+  if (after !== undefined && typeof after !== 'string') throw invalidOption('after', "a page's next cursor");
 }
 
 const invalidOption = (option: string, expected: string): HearsayError =>
-  new HearsayError('InvalidOption', `${option} must be ${expected}`, { option });
+  new HearsayError('InvalidOption', `Option ${option} must be ${expected}.`, { option });

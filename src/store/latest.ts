@@ -1,14 +1,14 @@
-/** States, for a reader who may be slow: he gets the newest, and misses those in between. */
+/** An async iterator over a changing state. A slow reader gets the latest state and skips intermediate ones. */
 
 export interface LatestOptions<State> {
   readonly read: () => State;
-  /** Has `note` called after each change, and at the end; returns what ends that. */
+  /** Arranges for `note` to be called after each change and at the end. Returns a function that unsubscribes. */
   readonly listen: (note: () => void) => () => void;
   readonly isOver: () => boolean;
   readonly signal: AbortSignal | undefined;
 }
 
-/** What `read` gives now, and after each change. */
+/** Yields the result of `read` immediately and after each change. */
 export async function* latest<State>({
   read,
   listen,

@@ -1,4 +1,4 @@
-/** One look at a store, for its metrics: brings together what the node, its network and its disk say of themselves. */
+/** Collects the state of a store's node, network and disk for its metrics. */
 import { PENDING_BYTES_MAX } from '../node/limits.ts';
 import { diskUse } from '../telemetry/disk-use.ts';
 import type { HttpMeter } from '../telemetry/http-meter.ts';
@@ -8,7 +8,7 @@ import type { Node } from '../node/node.ts';
 import type { PeersStatus } from '../node/network.ts';
 import type { ReplicaStatus } from '../replica/contract.ts';
 
-/** What there is to look at. */
+/** The sources of the metrics. */
 export interface Observable {
   readonly node: Node;
   readonly status: ReplicaStatus;
@@ -20,7 +20,7 @@ export interface Observable {
   readonly refused: Readonly<Record<string, number>>;
 }
 
-/** Everything of one moment, but for the sizes of files, which the file system is asked for first. */
+/** Reads the file sizes first, then samples everything else at one instant. */
 export async function observe(look: () => Observable, dir: string | null): Promise<Observed> {
   const disk = dir === null ? null : await diskUse(dir);
   const { node, status, storage, peers, isReady, watches, http, refused } = look();

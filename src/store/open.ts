@@ -1,4 +1,4 @@
-/** Opening a store in a process of Node: on a disk, with a network. */
+/** Opens a store on Node, with disk storage and networking. */
 import { randomBytes } from 'node:crypto';
 import { HearsayError } from '../../crdts/error.ts';
 import { savedName } from '../cluster/identity.ts';
@@ -23,13 +23,15 @@ import { serve } from './serving.ts';
 import { Store } from './store.ts';
 
 /**
- * Opens the store in `options.dir`, and makes it when there is none; starts to dial, and to listen, when it was asked to.
- * Resolves when it can be read and written; peers may still be on their way.
+ * Opens the store in `options.dir`, creating it if necessary, and starts dialling and listening as configured. Resolves
+ * when the store is ready for reads and writes; peers may not be connected yet.
  *
- * Throws `InvalidOption`, `NotPermitted` for interests that the token is not for; for the disk `StorageLocked`, `DirectoryNotWritable`, `StorageFull`, `StorageTorn`,
- * `FormatForeign`, `FormatTooNew`, `StorageUnavailable`, `StorageFailed`; for what the store is `ClusterMismatch`,
- * `RoleChanged`, `InterestsChanged`; for listening `PortInUse`, `PortForbidden`, `AddressUnavailable`. After a throw
- * nothing is held.
+ * On failure it releases all resources and throws one of these errors:
+ * - options: `InvalidOption`, or `NotPermitted` if the token does not cover `interests`;
+ * - disk: `StorageLocked`, `DirectoryNotWritable`, `StorageFull`, `StorageTorn`, `FormatForeign`, `FormatTooNew`,
+ *   `StorageUnavailable`, `StorageFailed`;
+ * - conflict with the existing store: `ClusterMismatch`, `RoleChanged`, `InterestsChanged`;
+ * - listening: `PortInUse`, `PortForbidden`, `AddressUnavailable`.
  */
 export async function open(options: OpenOptions): Promise<Store> {
   const config = checkOptions(options);
@@ -47,7 +49,7 @@ export async function open(options: OpenOptions): Promise<Store> {
     spans,
     network: (parts) => (peers = new Peers(parts)),
     serve: (parts) => {
-      if (listen === null) throw new Error('this store was not asked to listen');
+      if (listen === null) throw new Error('The store was opened without the option listen.');
       return serve(parts, { where: listen, config, accept: (connection) => peers?.accept(connection) });
     },
     inspector: (host) => new Inspector(host),
@@ -57,7 +59,7 @@ export async function open(options: OpenOptions): Promise<Store> {
     },
     createToken: (claims) => {
       if (key === null) {
-        throw new HearsayError('KeyMissing', 'this store has no cluster key, and tokens are made with it');
+        throw new HearsayError('KeyMissing', 'Cannot create a token without a cluster key. Set the option key.');
       }
       return createToken(key, claims);
     },

@@ -1,6 +1,6 @@
 /**
- * What a store needs of the place it runs in: `open.ts` has that of a process of Node, the browser build that of a page. What a place
- * cannot do throws, by name, when it is asked for.
+ * The services that a store needs from its platform. `open.ts` implements them for Node, and the browser build for web
+ * pages. Using a feature that the platform lacks throws an error that names it.
  */
 import type { BackupOptions } from '../backup/backup.ts';
 import type { ApiStore } from '../http/api-store.ts';
@@ -18,40 +18,40 @@ import type { Inspector, InspectorHost } from './inspector.ts';
 import type { Observable } from './observation.ts';
 import type { WritingHost } from './store-host.ts';
 
-// A user's compiler reads all that this file names, and may not know the types of Node.
+// A user's compiler reads every type that this file imports, and may not have Node's types.
 
 export interface ServingParts {
   readonly store: ApiStore;
   readonly node: Node;
   readonly metrics: () => Promise<string>;
-  /** Leaves the cluster; resolves to what ends the node, for when the answer is sent. */
+  /** Leaves the cluster. Resolves to a function that closes the node, to be called after the response is sent. */
   readonly leave: (options: WaitOptions) => Promise<() => void>;
 }
 
 export interface LeafMemory {
-  /** Wall time at which a member was connected last. */
+  /** The wall-clock time at which a member was last connected. */
   readonly metMs: number | undefined;
 }
 
-/** A port that is served. */
+/** A listening port. */
 export interface Served {
   readonly host: string;
   readonly port: number;
-  /** What it has answered. */
+  /** Statistics of the requests served. */
   readonly meter: HttpMeter;
   readonly sync: {
-    /** What was turned away, how often. */
+    /** The number of refused connections, by reason. */
     readonly refused: Readonly<Record<PortRefusal, number>>;
-    /** Breaks the connections of peers: say goodbye first. */
+    /** Terminates peer connections. Say goodbye to the peers first. */
     close(): void;
   };
-  /** To the web app; undefined: there is none, or no key. */
+  /** Invitations to the web app. Undefined if there is no app or no cluster key. */
   readonly invitations: { create(): Invitation } | undefined;
-  /** Ends the API; connections of peers stay. */
+  /** Stops the HTTP API. Peer connections stay open. */
   readonly close: () => Promise<void>;
 }
 
-/** Why something was turned away at the port: the names that transport/ws.ts counts under. */
+/** Why a connection was refused at the port, as counted by transport/ws.ts. */
 export type PortRefusal = 'garbage' | 'handshake' | 'subprotocol' | 'origin' | 'tooMany' | 'badMessage';
 
 export interface Platform {
@@ -63,24 +63,26 @@ export interface Platform {
   readonly randomBytes: (count: number) => Uint8Array;
   /** See `ReplicaOptions`. */
   readonly memberParts: MemberParts | null;
-  /** The id of the cluster that this store founds when there is none yet; undefined: any. */
+  /** The cluster id to use if this store founds a cluster. Undefined lets the store choose. */
   readonly founding: string | undefined;
-  /** null: nothing is traced. */
+  /** Null if tracing is off. */
   readonly spans: Spans | null;
   /** Keeps the store connected. */
   readonly network: (options: NetworkOptions) => Network;
-  /** Listens, as `config.listen` says, which is not null. */
+  /** Listens as configured by `config.listen`, which must not be null. */
   readonly serve: (parts: ServingParts) => Promise<Served>;
   readonly inspector: (host: InspectorHost) => Inspector;
-  /** Of a snapshot that stays open; the options are checked before there is one. */
+  /**
+   * Validates the options, then returns a function that backs up a snapshot. That function does not close the snapshot.
+   */
   readonly backup: (options: BackupOptions) => (snapshot: Snapshot) => AsyncGenerator<Uint8Array, void>;
   readonly createToken: (claims: Omit<TokenClaims, 'id'>) => Token;
-  /** What a leaf remembers of the members it has met, from one run to the next; absent: nothing. */
+  /** What a leaf remembers about members between runs, if anything. */
   readonly memory?: LeafMemory | undefined;
-  /** Told what the store's handles write to, and what is behind it. */
+  /** Receives the host that the store's handles write to, and its node. */
   readonly hosted?: ((host: WritingHost, node: Node) => void) | undefined;
-  /** Metrics as text. */
+  /** Returns a function that renders the metrics as text. */
   readonly exporter: (look: () => Observable) => () => Promise<string>;
-  /** The store has failed, and the app does not listen for that. */
+  /** Called if the store fails and the app has no `error` listener. */
   readonly warn: (error: Error & { readonly code: string }) => void;
 }

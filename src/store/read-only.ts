@@ -1,12 +1,11 @@
 /**
- * A store that is looked into where it lies: `openReadOnly({ dir })`, whether or not a node has the directory open.
+ * `openReadOnly({ dir })`: a read-only view of a data directory, whether or not a node has it open.
  *
- * All of it is read from one snapshot, so that every answer is of one and the same instant, and what a running node
- * writes meanwhile does not show. Nothing is written into the directory (but for `lock.mdb`, where LMDB notes its readers), no
- * actor is taken, nobody is dialled. Around the snapshot is the same replica as in a node, which nobody ever lets write: so
- * members, clocks and records are understood by the same code.
+ * All reads use one snapshot, so they are consistent with each other and do not show later writes by a running node.
+ * The view takes no actor, dials no peer and writes only to `lock.mdb`, where LMDB registers its readers. It wraps the
+ * snapshot in an ordinary replica that never writes, so the same code interprets members, clocks and records.
  *
- * While it is open, a node that writes the directory cannot use again the room of what it replaces: look, and close it.
+ * While the view is open, a node that writes to the directory cannot reuse freed space. Close it promptly.
  */
 import { randomBytes } from 'node:crypto';
 import type { Engine } from '../../crdts/engine.ts';
@@ -36,13 +35,14 @@ import { Replica } from '../replica/replica.ts';
 import type { ExportOptions, StoreStatus } from './store.ts';
 
 export interface OpenReadOnlyOptions {
-  /** The directory of a store. */
+  /** The store's data directory. */
   readonly dir: string;
 }
 
 /**
- * Opens what is durable in `dir` at this moment, to be read. Throws `StorageMissing` where there is no store, `FormatForeign`,
- * `FormatTooNew`, `StorageTorn`, `StorageUnavailable`, `StorageFailed`. After a throw nothing is held.
+ * Opens a read-only snapshot of the data that is durable in `dir`. Throws `StorageMissing` if there is no store,
+ * `FormatForeign`, `FormatTooNew`, `StorageTorn`, `StorageUnavailable`, `StorageFailed`. Releases all resources on
+ * failure.
  */
 export async function openReadOnly({ dir }: OpenReadOnlyOptions): Promise<ReadOnlyStore> {
   const storage = legible(await openLmdb({ dir, readOnly: true }));
@@ -54,7 +54,7 @@ export async function openReadOnly({ dir }: OpenReadOnlyOptions): Promise<ReadOn
   }
 }
 
-/** It has no links, and looks for none. */
+/** A read-only store has no links and does no discovery. */
 const NO_PEERS: PeersStatus = {
   targets: [],
   dialling: 0,
@@ -66,7 +66,7 @@ const NO_PEERS: PeersStatus = {
   swarmConnections: null,
 };
 
-/** Reads as a `Store` does. What writes, or would have to ask a peer, throws `StorageReadOnly`. */
+/** Supports the same reads as `Store`. Any operation that writes or needs a peer throws `StorageReadOnly`. */
 export class ReadOnlyStore extends Handles<never> {
   readonly #dir: string;
   readonly #storage: Storage;
@@ -75,7 +75,7 @@ export class ReadOnlyStore extends Handles<never> {
   readonly #inspector: Inspector;
   readonly #api = createApi(this);
 
-  /** Not for users: see `openReadOnly`. Takes over `storage`, but not when it throws. */
+  /** Internal: use `openReadOnly`. Takes ownership of `storage` unless it throws. */
   constructor(dir: string, storage: Storage) {
     const snapshot = named(storage.snapshot());
     const replica = replicaOver(dir, snapshot);
@@ -96,7 +96,7 @@ export class ReadOnlyStore extends Handles<never> {
     });
   }
 
-  /** How it stood: as `Store.status`, with the state `read-only`. What only a running node knows is empty. */
+  /** Like `Store.status`, with the state `read-only`. Fields that only a running node knows are empty. */
   status(): StoreStatus {
     const { identity } = this.#replica;
     const status = this.#replica.status(now());
@@ -114,35 +114,38 @@ export class ReadOnlyStore extends Handles<never> {
     };
   }
 
-  /** Tokens that were made, the oldest first, without their secrets. */
+  /** Lists the tokens that were created, oldest first, without their secrets. */
   tokens(): ListedToken[] {
     return this.#replica.tokens();
   }
 
-  /** As `Store.inspect`. What peers have is known to a running node alone: there it is null. */
+  /** Like `Store.inspect`. Fields about what peers have are null, because only a running node knows that. */
   inspect(): Inspector {
     return this.#inspector;
   }
 
-  /** A backup of what is read here, as `Store.backup`. */
+  /** Backs up the snapshot. See `Store.backup`. */
   async *backup({ since, signal }: BackupOptions = {}): AsyncGenerator<Uint8Array, void> {
     const earlier = since === undefined ? null : decodeSince(since);
     yield* backupOf(this.#snapshot, earlier, signal);
   }
 
-  /** What is read here, as `Store.export`. */
+  /** Exports the snapshot. See `Store.export`. */
   async *export({ prefix = '', signal }: ExportOptions = {}): AsyncGenerator<ExportedItem, void> {
     yield* exportedItems(this.#snapshot, prefix, signal);
   }
 
-  /** As the HTTP API answers (docs/reference/HTTP.md), in this process: for `hearsay/client`, whose option `fetch` it is. */
+  /**
+   * Answers HTTP API requests (docs/reference/HTTP.md) in this process. Pass it as the `fetch` option of
+   * `hearsay/client`.
+   */
   readonly fetch: Fetch = async (url, { method, headers, body, signal }) => {
     const { pathname, search } = new URL(url);
     const json: unknown = body === undefined ? undefined : JSON.parse(body);
     return responseOf(await this.#api.ask({ method, url: pathname + search, headers, body: json, signal }));
   };
 
-  // What the HTTP API asks of a store beyond that, so that it answers for a directory as well.
+  // The HTTP API requires these methods of every store.
 
   with(): never {
     throw this.#refusal();
@@ -184,13 +187,13 @@ export class ReadOnlyStore extends Handles<never> {
     return refusal(this.#dir);
   }
 
-  /** Gives the directory back. Idempotent; reads throw `StorageClosed` afterwards. */
+  /** Releases the directory. Later reads throw `StorageClosed`. Idempotent. */
   async close(): Promise<void> {
     this.#snapshot.close();
     await this.#storage.close();
   }
 
-  /** For `await using`: as `close`. */
+  /** Calls `close`. Supports `await using`. */
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
   }
@@ -198,9 +201,9 @@ export class ReadOnlyStore extends Handles<never> {
 
 function replicaOver(dir: string, snapshot: Snapshot): Replica {
   const saved = savedIdentity(snapshot);
-  // A node was killed in the moment in which it made the directory.
+  // The node was killed while it was creating the store.
   if (saved === null)
-    throw new HearsayError('StorageMissing', `The store in ${dir} is empty: nobody has used it yet.`, { dir });
+    throw new HearsayError('StorageMissing', `The store in ${dir} is empty. It has not been used yet.`, { dir });
   return new Replica({
     store: snapshot,
     hash: sha256,
@@ -208,18 +211,18 @@ function replicaOver(dir: string, snapshot: Snapshot): Replica {
     random: Math.random,
     randomBytes,
     now: now(),
-    // Of one that has not said its own yet, such as one that was restored.
+    // A fallback for a store that has not recorded its name yet, such as a restored one.
     name: dir,
     role: saved.role,
   });
 }
 
 function refusal(dir: string): HearsayError {
-  const text = `${dir} was opened to be looked into: for writing, watching and asking other members, ask a node that runs on it`;
+  const text = `${dir} is open read-only. To write, watch or query other members, use a node that runs on this directory.`;
   return new HearsayError('StorageReadOnly', text, { dir });
 }
 
-/** Reads of the snapshot. */
+/** Serves reads from the snapshot. */
 class ReadingHost implements Host<never> {
   readonly #dir: string;
   readonly #engine: Engine;

@@ -1,8 +1,7 @@
 /**
- * What a store serves at its port: the HTTP API, its WebSockets, the files of a web app, and the connections of peers, all
- * on one server.
+ * The store's server. One port carries the HTTP API, its WebSockets, the files of a web app and peer connections.
  *
- * Always true: from the moment it resolves, whoever comes is answered; after `close` nobody is.
+ * Invariant: requests are answered from the moment `serve` resolves until `close` is called.
  */
 import { fileURLToPath } from 'node:url';
 import { type Api, createApi } from '../http/api.ts';
@@ -21,11 +20,11 @@ import type { Connection } from '../transport/contract.ts';
 export interface ServingOptions {
   readonly where: ListenConfig;
   readonly config: Config;
-  /** A peer has connected. */
+  /** Called when a peer connects. */
   readonly accept: (connection: Connection) => void;
 }
 
-/** Throws `PortInUse`, `PortForbidden`, `AddressUnavailable`, and what is wrong with the certificate. */
+/** Throws `PortInUse`, `PortForbidden`, `AddressUnavailable`, or a certificate error. */
 export async function serve(
   { store, node, leave, metrics }: ServingParts,
   { where, config, accept }: ServingOptions,
@@ -59,10 +58,10 @@ export async function serve(
   return { ...listening, meter, sync, invitations, close: () => closeHttpServer(server, api) };
 }
 
-/** Hearsay as a web page imports it: in the package beside the rest of what was built. */
+/** The browser build of hearsay, which ships in the package with the other build output. */
 const BUILD = new URL(import.meta.url.endsWith('.ts') ? '../../dist/browser/' : '../../browser/', import.meta.url);
 
-/** What it takes is loaded for those who serve an app: the others start sooner without. */
+/** Loads the file server on demand, so that nodes without a web app start faster. */
 async function filesIn(dir: string, hasKey: boolean): Promise<Files> {
   const { Files } = await import('../http/files.ts');
   return new Files({ dir, buildDir: fileURLToPath(BUILD), isForAnyHost: hasKey });

@@ -1,9 +1,11 @@
 /**
- * Sessions of a store: tokens for what somebody has written and seen, and waiting until this store has what a token names.
+ * Sessions: creates tokens that describe what a session has written and seen, and waits until this store has what a
+ * token describes.
  *
- * ⚑ one-of-all: a token leaves out what all members have (quorum/session.ts). This store may be one that has it no more: its directory was
- * put back to an older copy, and nothing in it says so. So after a start tokens wait for another member. But for its own ones of
- * this run: they name nothing that was not here since.
+ * ⚑ one-of-all: a token omits the events that all members have (quorum/session.ts). This store may have lost such
+ * events without knowing it, if its directory was replaced by an older copy. After a start, resuming a session
+ * therefore waits for another member. Tokens that this run issued are exempt, because this store still has everything
+ * they cover.
  */
 import { NO_BYTES } from '../../crdts/record.ts';
 import { fromByteString, toByteString } from '../../crdts/bytes.ts';
@@ -14,14 +16,14 @@ import type { WaitOptions } from '../node/waiters.ts';
 import { decodeSession, encodeSession, invalid, NO_CLUSTER, type SessionToken } from '../quorum/session.ts';
 import type { Scope } from '../node/scope.ts';
 
-/** Tokens of this run that are remembered until it has what all have: the last ones, about 100 bytes each. */
+/** How many of this run's latest tokens to remember until the store has what all members have. About 100 bytes each. */
 const OWN_TOKENS_MAX = 10_000;
 
 export interface SessionParts {
   readonly node: Node;
-  /** As `ReplicaOptions.hash`. */
+  /** See `ReplicaOptions.hash`. */
   readonly hash: (bytes: Uint8Array) => Uint8Array;
-  /** Resolves once this store has met a member, or stands alone; at once if it has. Throws `Timeout`. */
+  /** Resolves once this store has reached a member or is standalone. Throws `Timeout`. */
   readonly ready: (options: WaitOptions) => Promise<void>;
   readonly isReady: () => boolean;
 }
@@ -31,19 +33,22 @@ type CatchUpOptions = WaitOptions & { readonly scope?: Scope | undefined };
 export class Sessions {
   readonly #parts: SessionParts;
   readonly #own = new Set<string>();
-  /** What this store belonged to when it made tokens: it may have joined another cluster since, and taken what it had along. */
+  /**
+   * The clusters in which this store has issued tokens. It may since have joined another cluster, taking its data
+   * along.
+   */
   readonly #clusters = new Set<string>();
 
   constructor(parts: SessionParts) {
     this.#parts = parts;
   }
 
-  /** A store of no cluster yet has no others to carry anything to. */
+  /** A store without a cluster has no other node to which a session could move. */
   get #cluster(): string {
     return this.#parts.node.cluster ?? NO_CLUSTER;
   }
 
-  /** Resolves with text once all that it names is durable here. Throws `SessionTooLarge`, `StorageClosed`. */
+  /** Resolves with a token once everything it covers is durable locally. Throws `SessionTooLarge`, `StorageClosed`. */
   async token(): Promise<string> {
     const { node } = this.#parts;
     const seen = await node.seenHere();
@@ -55,7 +60,7 @@ export class Sessions {
     return text;
   }
 
-  /** A token may have 2,800 characters. */
+  /** Hashes the token, which can be 2,800 characters long. */
   #nameOf(text: string): string {
     return toByteString(this.#parts.hash(fromByteString(text)).subarray(0, 16));
   }
@@ -69,14 +74,14 @@ export class Sessions {
     }
   }
 
-  /** Resolves once all that the token's session had seen is here. Throws `InvalidSession`, `Timeout`, `StorageClosed`. */
+  /** Resolves once this store has everything the token covers. Throws `InvalidSession`, `Timeout`, `StorageClosed`. */
   async catchUp(text: string, options: CatchUpOptions): Promise<void> {
     const token = decodeSession(bytesOfToken(text));
     const { timeoutMs = QUORUM_TIMEOUT_MS } = options;
     const endMs = performance.now() + timeoutMs;
     const isMet = this.#isOfThisCluster(token);
     if (!isMet) await this.#meetCluster(token, { ...options, timeoutMs });
-    // What was seen here is here.
+    // This run issued the token, so the store has everything it covers.
     if (this.#own.has(this.#nameOf(text))) return;
     const leftMs = isMet ? timeoutMs : Math.max(1, Math.ceil(endMs - performance.now()));
     await this.#parts.node.quorum.catchUp(token.clock, { ...options, timeoutMs: leftMs });
@@ -86,14 +91,14 @@ export class Sessions {
     return cluster === this.#cluster || this.#clusters.has(cluster);
   }
 
-  /** Whoever has not met his cluster may turn out to belong to that of the token. */
+  /** A store that has not reached its cluster yet may turn out to belong to the token's cluster. */
   async #meetCluster(token: SessionToken, options: CatchUpOptions): Promise<void> {
     const { node, ready, isReady } = this.#parts;
     if (!isReady() && node.isLone) {
       await ready(options);
       if (this.#isOfThisCluster(token)) return;
     }
-    throw invalid('it is of another cluster');
+    throw invalid('it is from another cluster');
   }
 }
 

@@ -1,9 +1,8 @@
 /**
- * What many watches read at one moment, read once. A batch wakes every watch that waits for it; a thousand of them would
- * each read, and hold, a copy of their own of each record that has changed.
+ * A short-lived row cache shared by watches. A batch wakes every waiting watch. Without the cache, a thousand watches
+ * would each read and hold their own copy of every changed record.
  *
- * Always true: nothing is kept from one `during` to the next, and nothing is written within one, so what is shared is what
- * each would have read.
+ * Invariant: the cache lasts for one call of `during`, in which nothing is written, so it is never stale.
  */
 import type { Clock } from '../../crdts/clock.ts';
 import type { Actor } from '../../crdts/dot.ts';
@@ -12,7 +11,7 @@ import type { Path } from '../../crdts/path.ts';
 import type { Row } from '../../crdts/record.ts';
 import type { FeedSource } from '../replica/feed.ts';
 
-/** Rows kept within one moment. More are read by each watch for itself. */
+/** The maximum number of cached rows. Each watch reads any further rows itself. */
 const ROWS_MAX = 256;
 
 export class SharedRows implements FeedSource {
@@ -35,7 +34,7 @@ export class SharedRows implements FeedSource {
     return this.#source.hasCausalContext;
   }
 
-  /** Calls `action`, which must not write: rows that are read meanwhile are read once. */
+  /** Calls `action` with the cache enabled. `action` must not write. */
   during(action: () => void): void {
     this.#rows = new Map();
     try {

@@ -1,10 +1,10 @@
 /**
- * How a store stands with others: whether it is ready, whether all are in sync, and who waits for that.
+ * Tracks whether a store is ready and in sync with its peers, and wakes the callers that wait for either.
  *
- * A store is *ready* when it is alone, or has compared clocks with a member since it started: then it answers with more than what
- * it held when it was closed. It stays ready, whoever goes away.
+ * A store is *ready* if it is standalone or has compared clocks with a member since it started. It then serves more
+ * than just the data it had when it was closed. It stays ready even if its peers disconnect.
  *
- * Always true: looking at all links costs a little, so it is done only while somebody wants to know.
+ * Invariant: links are examined, which has a small cost, only while a caller is waiting or listening.
  */
 import { HearsayError } from '../../crdts/error.ts';
 import { isCurrent } from '../cluster/membership.ts';
@@ -18,27 +18,27 @@ import type { LeafMemory } from './platform.ts';
 export interface LeafStatus {
   /** The user's writes that no member is known to have, including those of earlier runs. A batch counts as one. */
   readonly onlyHere: number;
-  /** Members that are known to have all that is here. */
+  /** The number of members known to have all local data. */
   readonly savedOn: number;
-  /** Wall time since when no member is connected; null: one is, or none was ever met. */
+  /** The wall-clock time since which no member has been connected. Null if one is connected or none has ever been. */
   readonly offlineSinceMs: number | null;
 }
 
-/** For one more look of a laptop's radio, and a disk that is busy. */
+/** Long enough for a laptop's Wi-Fi to reconnect and for a busy disk. */
 const LEAVE_TIMEOUT_MS = 30_000;
 
 export class Standing {
   readonly #node: Node;
   readonly #memory: LeafMemory | undefined;
-  /** There is nobody to meet, as far as was known at the start. */
+  /** True if there was no other node to wait for when the store started. */
   readonly isAlone: boolean;
   #hasMet = false;
-  /** When it was first seen that no member is connected any more. */
+  /** When this object first noticed that no member is connected. */
   #missedMs: number | undefined;
   readonly #readyWaiters = new Waiters<symbol>();
-  /** By the moment in which each has asked. */
+  /** Keyed by the sync mark taken at the time of each call. */
   readonly #syncWaiters = new Waiters<{ isReached(): boolean }>();
-  /** Of links and members, when a change was last told. */
+  /** A summary of links and members at the last reported change. */
   #seen = '';
 
   constructor(config: Config, node: Node, memory?: LeafMemory) {
@@ -47,7 +47,7 @@ export class Standing {
     this.isAlone = isAlone(config, node);
   }
 
-  /** Where what is here is, as far as members have told. */
+  /** Reports how much of the local data is on members, according to what they have advertised. */
   leaf(): LeafStatus {
     const { links, members } = this.#node.status();
     const onlyHere = this.#node.unsentCount();
@@ -56,7 +56,7 @@ export class Standing {
         onlyHere === 0 && counts && peer?.eventsToSend === 0 && !this.#node.isLacking(node),
     );
     const isOffline = !hasMember(links);
-    // The connection to one that is lost may take another moment to end.
+    // The connection to a lost member may take another moment to close.
     this.#missedMs = isOffline && this.#hasMet ? (this.#missedMs ?? Date.now()) : undefined;
     return {
       onlyHere,
@@ -69,7 +69,10 @@ export class Standing {
     return this.isAlone || this.#hasMet;
   }
 
-  /** The replica knows of members alone, and holds itself for in sync while there is none: not of whom it is to meet. A leaf with unsent writes is never in sync. */
+  /**
+   * The replica reports `in sync` while it knows no other member, because it is unaware of nodes that it has yet to
+   * join. This corrects that. A leaf with unsent writes is never in sync.
+   */
   status(): ReplicaStatus {
     const status = this.#node.status();
     const hasUnsent = status.role === 'leaf' && this.#node.unsentCount() > 0;
@@ -78,8 +81,8 @@ export class Standing {
   }
 
   /**
-   * Something may have changed: whoever waits for it goes on. Returns whether the state of a link, a member or the whole is another
-   * than before; looked at only if it is `isWatched`.
+   * Wakes the callers whose condition is now met. If `isWatched`, also returns whether a link, a member or the overall
+   * sync state has changed.
    */
   moved(isWatched: boolean): boolean {
     if (!this.isReady) this.#noticeReady();
@@ -108,27 +111,27 @@ export class Standing {
   async ready({ timeoutMs, signal }: WaitOptions): Promise<void> {
     if (this.isReady) return;
     await this.#readyWaiters.wait(Symbol('ready'), { timeoutMs, signal }, () => {
-      const text = `no member was met after ${timeoutMs} ms: look at status().peers, or open the store with alone: true`;
+      const text = `No member was reached in ${timeoutMs} ms. Check status().peers, or open the store with alone: true.`;
       return new HearsayError('Timeout', text, { timeoutMs });
     });
   }
 
-  /** See `Store.synced`. `moved` is to be called next: it may be so already. */
+  /** See `Store.synced`. Call `moved` next, because the store may already be in sync. */
   synced({ timeoutMs, signal }: WaitOptions): Promise<void> {
     const mark = this.#node.markSync();
     return this.#syncWaiters.wait(mark, { timeoutMs, signal }, () => {
       const { links } = this.#node.status();
-      const text = `not in sync with all connected peers after ${timeoutMs} ms (${linksText(links)}): wait longer, or look at status()`;
+      const text = `Not in sync with all connected peers after ${timeoutMs} ms (${linksText(links)}). Wait longer, or check status().`;
       return new HearsayError('Timeout', text, { timeoutMs, links: links.length });
     });
   }
 
-  /** Leaves the cluster, or stays in it and throws `LeaveFailed`, or the signal's reason. */
+  /** Leaves the cluster. On failure the node stays a member, and this throws `LeaveFailed` or the signal's reason. */
   async leave({ timeoutMs = LEAVE_TIMEOUT_MS, signal }: WaitOptions): Promise<void> {
     signal?.throwIfAborted();
     const left = this.#node.leave({ timeoutMs, signal }, () => {
       const { links } = this.#node.status();
-      const text = `the others do not have everything after ${timeoutMs} ms (${linksText(links)}): this node stays a member`;
+      const text = `Other members still lack data after ${timeoutMs} ms (${linksText(links)}). This node stays a member.`;
       return new HearsayError('LeaveFailed', text, { timeoutMs, links: links.length });
     });
     try {
@@ -139,7 +142,7 @@ export class Standing {
     }
   }
 
-  /** The store has ended: nobody waits any more. */
+  /** Rejects all waiting callers when the store closes or fails. */
   end(error: HearsayError): void {
     this.#syncWaiters.rejectAll(error);
     this.#readyWaiters.rejectAll(error);
@@ -151,15 +154,15 @@ function isAlone({ alone, join, discovery, swarm, cluster }: Config, node: Node)
   const members = node.members();
   const hasOthers = members.some((member) => member.node !== node.id && isCurrent(member));
   if (hasOthers) return false;
-  // One that is up founded the cluster, or was in it, and is the only one left: there is nobody to wait for.
+  // A node that is up and knows no other member either founded the cluster or is its last member.
   const isUp = members.some((member) => member.node === node.id && member.status === 'up');
-  // One that took a cluster from somebody, and broke off before it knew who is in it, has others all the same.
+  // A node that adopted a peer's cluster id is not alone, even if it disconnected before it learned the members.
   const isNew = node.cluster === null || cluster !== undefined;
   const hasSomebodyToMeet = join.length > 0 || discovery !== null || swarm !== null;
   return isUp || (isNew && !hasSomebodyToMeet);
 }
 
-/** One that it has compared clocks with. */
+/** True if this node has compared clocks with a connected member. */
 const hasMember = (links: readonly LinkStatus[]): boolean =>
   links.some(({ role, state }) => role === 'member' && (state === 'equal' || state === 'syncing'));
 

@@ -1,6 +1,6 @@
 /**
- * What handles write to: the node, or the batch that is being put together; with what a caller asks for beyond that it is
- * durable here.
+ * The host behind a store's handles. It routes writes to the node or to the current batch, and applies write options
+ * such as quorums and operation ids.
  */
 import type { Actor } from '../../crdts/dot.ts';
 import type { Edit, Engine } from '../../crdts/engine.ts';
@@ -27,7 +27,7 @@ import { SLICE_RECORDS } from '../replica/removals.ts';
 import type { Replica } from '../replica/replica.ts';
 import { positions } from './positions.ts';
 
-/** What a write asks for. */
+/** Validated write options. */
 export interface Demand {
   readonly w?: Level | undefined;
   readonly timeoutMs?: number | undefined;
@@ -38,16 +38,16 @@ export interface Demand {
 
 const NO_DEMAND: Demand = {};
 
-/** An actor for trying things out, when there is none yet. It never gets anywhere. */
+/** A placeholder for drafts until the node has an actor. It is never stored or sent. */
 const NOBODY = '\0\0\0\0\0\0\0\0' as Actor;
 
-/** As handles and views see it. */
+/** The part of the host that handles and views use. */
 export type WritingHost = Pick<
   StoreHost,
   'entries' | 'scan' | 'lists' | 'nowMs' | 'check' | 'positions' | 'write' | 'removeUnder' | 'batch'
 >;
 
-/** What handles write to: the node, or the batch that is being put together. */
+/** Routes reads and writes to the node or to the current batch. */
 export class StoreHost implements Host<Write> {
   readonly #node: Node;
   readonly #meter: Meter;
@@ -57,10 +57,10 @@ export class StoreHost implements Host<Write> {
   readonly #demand: Demand;
   readonly #drafting: Drafting;
   readonly #wallClock: Replica['wallClock'];
-  /** What the batch returns that is being put together. */
+  /** The `Write` that the current batch will return. */
   #batch: Write | null = null;
 
-  /** `demand`: of writes that come with none of their own. */
+  /** `demand` holds the default write options. */
   constructor(
     node: Node,
     { engine, identity, removals, wallClock }: Pick<Replica, 'engine' | 'identity' | 'removals' | 'wallClock'>,
@@ -126,16 +126,16 @@ export class StoreHost implements Host<Write> {
     return this.#batch;
   }
 
-  /** Few records are one batch, as other writes are. More are removed in slices, unless they have to be one batch. */
+  /** Removes a few records in one batch. Removes many in slices, unless the removal has to be a single batch. */
   removeUnder(prefix: Path, demand: Demand = this.#demand): Write {
     const isOneBatch = this.#batch !== null || demand.operationId !== undefined;
     const edits: Edit[] = [];
     let count = 0;
     for (const [path, entries] of this.scan(prefix, endOfPrefix(prefix))) {
       if (!isOneBatch && ++count > SLICE_RECORDS) return this.#removeMany(prefix, demand);
-      // Expired records are removed as well: their dots must not come to life under a later, longer time to live.
+      // Remove expired records too. Otherwise a later, longer time to live would revive their dots.
       if (isPresent(path, entries, 0)) edits.push(removalOf(path));
-      // One that is too large is refused, however much larger it is.
+      // The batch is already too large and will be refused, so stop scanning.
       if (edits.length > BATCH_OPERATIONS_MAX) break;
     }
     return this.write(edits, demand);
@@ -194,7 +194,7 @@ export class StoreHost implements Host<Write> {
     }
   }
 
-  /** ⚑ whole-batch: what can be refused is refused before anything is written. */
+  /** ⚑ whole-batch: every check that can refuse the batch runs before anything is written. */
   #carryOutUnder(follower: BatchSpan | undefined, edits: readonly Edit[], demand: Demand, write?: Write): Write {
     if (demand === NO_DEMAND) return this.#node.write(edits, write, follower);
     const { w, timeoutMs, signal, operationId, scope } = demand;
@@ -225,7 +225,7 @@ export class StoreHost implements Host<Write> {
       return earlier.isHere ? repeated : repeated.waitingFor(this.#node.quorum.arrival(earlier.dots, options));
     }
     if (edits.length >= BATCH_OPERATIONS_MAX) {
-      const text = `a write with an operation id is one batch, and ${edits.length + 1} operations are too many for it`;
+      const text = `A write with an operation id must fit in one batch. ${edits.length + 1} operations are too many.`;
       throw new HearsayError('BatchTooLarge', text, { operations: edits.length + 1, limit: BATCH_OPERATIONS_MAX });
     }
     return this.#node.write(this.#operations.remembered(operationId, edits, nowMs), write, follower);

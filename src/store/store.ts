@@ -1,9 +1,10 @@
 /**
- * The store that `open` gives: what an app holds in its hand. It reads and writes through handles, and has batches, watches, backups,
- * members, and a status. Behind it is the node, which keeps all of it on a disk and in sync with others; watches.ts, standing.ts
- * and serving.ts do what their names say. docs/ARCHITECTURE.md follows one write through it.
+ * The store that `open` returns. It provides handles for reading and writing, plus batches, watches, backups,
+ * membership and status. The node behind it persists the data and syncs it with peers. watches.ts manages watches,
+ * standing.ts tracks readiness and sync state, and serving.ts runs the server. docs/ARCHITECTURE.md traces one write
+ * through all of them.
  *
- * Always true: once it is closed, or has failed, nothing new begins, and whoever waited was told.
+ * Invariant: once the store has closed or failed, no new operation starts and every waiting caller has been notified.
  */
 import type { PresenceWord, SyncState } from '../protocol/terms.ts';
 import type { BackupOptions } from '../backup/backup.ts';
@@ -40,100 +41,112 @@ import { Watches } from './watches.ts';
 
 export interface StoreEvents {
   /**
-   * The store has failed (`StorageFailed`, `StorageFull`, in a page `StorageCleared`), and with it every write that was not durable yet; `facts.lost`
-   * says how many of them nobody awaits. Without a listener it becomes a process warning.
+   * The store has failed (`StorageFailed`, `StorageFull`, or in a browser `StorageCleared`). Every write that was not
+   * yet durable is lost; `facts.lost` counts those that were not awaited. Without a listener, the error becomes a
+   * process warning.
    */
   error: [error: HearsayError];
   /** A node of another cluster announced itself on the local network. */
   stranger: [sighting: Sighting];
-  /** This node has left its cluster, as the HTTP API was asked to, and closes now. */
+  /** This node has left its cluster at the request of an HTTP API client and is closing. */
   left: [];
-  /** It is about to be closed: the last moment to write. */
+  /** The store is about to close. This is the last chance to write. */
   closing: [];
   /** `flush()`, `synced()`, a backup or an export begins. Open documents write their buffered changes, so that the call covers them. */
   flushing: [];
   /** `synced()`, `refresh()` or `session()` is about to resolve. Open documents apply the changes that have arrived. */
   caughtUp: [];
-  /** Somebody says something of himself beside a key that is held here: for `hearsay/presence`. */
+  /** A presence update for a key that this store holds. Used by `hearsay/presence`. */
   presence: [word: PresenceWord];
-  /** A link or a member has come, gone, or changed its state, or the whole has (`StoreStatus.sync`); raised at most once in a turn of the event loop. */
+  /**
+   * A link or member was added, was removed or changed state, or `StoreStatus.sync` changed. Emitted at most once per
+   * turn of the event loop.
+   */
   status: [status: StoreStatus];
 }
 
 export interface StoreStatus extends Omit<ReplicaStatus, 'sync'> {
-  /** As of a replica; `cut off` also when it has somebody to join, and has met nobody yet. null: no node runs here. */
+  /**
+   * The overall sync state. It is also `cut off` if the node has a cluster to join and has not reached a member yet.
+   * Null for a read-only store.
+   */
   readonly sync: SyncState | null;
-  /** `read-only`: no node runs here, a directory is looked into (`openReadOnly`). */
+  /** The node's lifecycle state, or `read-only` for a store opened with `openReadOnly`. */
   readonly state: NodeState | 'read-only';
-  /** Why it failed, when it has. */
+  /** The reason for the failure, or null if the store has not failed. */
   readonly failure: { readonly code: string; readonly message: string } | null;
   readonly storage: { readonly kind: string; readonly dir: string | null; readonly pendingBytes: number };
   readonly listening: { readonly host: string; readonly port: number } | null;
-  /** It is alone, or has compared clocks with a member: what it answers is not merely what it held when it started. */
+  /** True if the node is standalone or has compared clocks with a member since it started. See `Store.isReady`. */
   readonly isReady: boolean;
-  /** Whom it keeps connected, and how it finds them. */
+  /** The nodes that this node connects to, and the state of discovery. */
   readonly peers: PeersStatus;
-  /** Of a leaf: where what is here is besides, and since when it is offline. */
+  /** Leaves only: how much of the local data is on members, and when the leaf went offline. */
   readonly leaf?: LeafStatus;
-  /** What was turned away at the port, how often. */
+  /** The number of connections refused at the port, by reason. */
   readonly refused: Readonly<Partial<Record<PortRefusal, number>>>;
 }
 
 export interface SyncedOptions {
-  /** ms to wait at most, 1 or more; default: for ever. Then `Timeout` is thrown. */
+  /**
+   * Maximum wait in milliseconds, at least 1. The call then throws `Timeout` (`leave` throws `LeaveFailed`). Default:
+   * no limit (30,000 for `leave`).
+   */
   readonly timeoutMs?: number | undefined;
   readonly signal?: AbortSignal | undefined;
 }
 
 export interface RefreshOptions {
-  /** How many members' copies, as `WriteOptions.w`. Default: the store's `r`, or else `quorum`. */
+  /**
+   * How many members to read from. Takes the same values as `WriteOptions.w`. Default: the store's `r`, else `quorum`.
+   */
   readonly r?: Level | undefined;
-  /** ms to wait at most, 1 or more; default 5,000. */
+  /** Maximum wait in milliseconds, at least 1. Default: 5,000. */
   readonly timeoutMs?: number | undefined;
   readonly signal?: AbortSignal | undefined;
-  /** All keys that begin with `key` instead of that one. Default false. */
+  /** Refreshes all keys that start with `key` instead of that one key. Default: false. */
   readonly isPrefix?: boolean | undefined;
-  /** On whose behalf: for log lines and traces. */
+  /** The request id and trace context to use in logs and spans. */
   readonly scope?: Scope | undefined;
 }
 
 export interface ExportOptions {
-  /** Of keys; default: all. */
+  /** Exports only keys that start with this prefix. Default: all keys. */
   readonly prefix?: string | undefined;
   readonly signal?: AbortSignal | undefined;
 }
 
 export interface SessionOptions extends Omit<WriteOptions, 'operationId'> {
-  /** What `Session.token` gave, here or at another member. */
+  /** A token from `Session.token`, issued by this store or another member. Resumes that session. */
   readonly token?: string | undefined;
 }
 
 export interface TokenOptions {
-  /** For people, at most 64 characters. */
+  /** A display name of at most 64 characters. */
   readonly name: string;
-  /** `write` is `read` too; `admin`, for all keys only, is for the HTTP API and may there do everything. */
+  /** `write` includes `read`. `admin` allows every operation of the HTTP API and must cover all keys. */
   readonly mode: 'read' | 'write' | 'admin';
-  /** Of keys, 1–100; default: all keys. */
+  /** The key prefixes that the token covers, 1–100 of them. Default: all keys. */
   readonly prefixes?: readonly string[] | undefined;
-  /** Wall time at which it ends; null, the default: never. */
+  /** The expiry time in milliseconds since the epoch. Default: null, which never expires. */
   readonly expiresMs?: number | null | undefined;
 }
 
 export interface Copies {
-  /** Values and marks of deletes under the key. */
+  /** The number of values and tombstones under the key. */
   readonly events: number;
-  /** Ids of the members that have all of them, durable. */
+  /** Ids of the members that have stored all of them durably. */
   readonly holders: readonly string[];
-  /** Of the other members. */
+  /** Ids of the remaining members. */
   readonly missing: readonly string[];
 }
 
-/** Users' keys come behind those of the store itself. */
+/** User keys sort after system keys. */
 const FIRST_KEY: Path = '\x02';
 
 /**
- * A replicated key-value store. Reads are synchronous and answer from the copy here; a write is done here at once, and a
- * `Write` is returned that can be awaited until it is on disk.
+ * A replicated key-value store. Reads are synchronous and use the local replica. A write is applied locally at once and
+ * returns a `Write`, which you can await until it is durable.
  */
 export class Store extends Handles<Write> {
   readonly #platform: Platform;
@@ -150,15 +163,16 @@ export class Store extends Handles<Write> {
   readonly #standing: Standing;
   readonly #export: () => Promise<string>;
   readonly #interests: () => Prefixes;
-  /** Woken at the end as well. */
+  /** Also woken when the store closes or fails. */
   readonly #statusWatchers = new Set<() => void>();
   #served: Served | null = null;
-  /** Those who listen for that may write a last time. */
+  /** Set before the `closing` event, whose listeners may still write. */
   #isClosing = false;
   #closing: Promise<void> | undefined;
 
   /**
-   * Not for users: see `open`. Resolves when it can be read and written. Takes over the storage; after a throw nothing is held.
+   * Internal: use `open`. Resolves when the store is ready for reads and writes. Takes ownership of the storage, and
+   * releases it on failure.
    */
   static async begin(platform: Platform): Promise<Store> {
     let store: Store;
@@ -247,7 +261,7 @@ export class Store extends Handles<Write> {
     this.#export = platform.exporter(() => this.#observe());
   }
 
-  /** Makes what the replica wrote at its beginning durable, listens and dials. */
+  /** Commits the replica's initial writes, then listens and dials. */
   async #start(): Promise<void> {
     const { listen: where, swarm, rejoin, journal } = this.#config;
     if (journal === null) this.#node.change((replica) => replica.clearJournal());
@@ -271,7 +285,7 @@ export class Store extends Handles<Write> {
     if (swarm !== null) await this.#peers.joinSwarm();
   }
 
-  /** After it has left, and whoever asked for it was told. */
+  /** Runs after the node has left and the HTTP response has been sent. */
   #goAway(): void {
     this.close().catch(() => {});
     this.#emitter.emit('left');
@@ -280,53 +294,60 @@ export class Store extends Handles<Write> {
   // ---------------------------------------------------------------- writing
 
   /**
-   * Writes several things as one: durable together or not at all, and a peer that gets them by push applies them together
-   * (one that was away gets what is missing record by record). `compose` is called at once and must be synchronous; reads
-   * inside it see what it has written so far. When it throws, nothing is written, and the error is passed on.
+   * Applies several writes atomically: either all become durable or none does. A peer that receives the batch by push
+   * also applies it atomically. A peer that was offline catches up record by record.
+   *
+   * `compose` runs immediately and must be synchronous. Reads inside it see its earlier writes. If it throws, nothing
+   * is written and the error is rethrown.
    *
    *     await store.batch(() => {
    *       store.counter('stock').subtract(1);
    *       store.set('sold').add('x1');
    *     });
    *
-   * What writes inside return is what the batch returns. A batch inside a batch is part of it. Throws `BatchTooLarge` beyond
-   * 10,000 operations or 8 MiB, `BatchNotSynchronous`, and what single writes throw.
+   * Writes inside the batch return the batch's own `Write`. A nested batch becomes part of the outer one. Throws
+   * `BatchTooLarge` above 10,000 operations or 8 MiB, `BatchNotSynchronous`, and any error of a single write.
    */
   batch(compose: (store: this) => unknown): Write {
     return this.#host.batch(() => compose(this));
   }
 
   /**
-   * Removes what this store has seen under `key`, of every type; concurrent updates survive. All of it is gone at once for who
-   * reads here. A large container is then removed piece by piece, while others have their turns, and after a crash or `close` in
-   * the middle at the next start; awaited, all of it is. Inside `batch` more than 10,000 records are `BatchTooLarge`.
+   * Deletes everything that this store has seen under `key`, of every type. Concurrent updates survive.
+   *
+   * Local reads see the deletion immediately. A large container is then removed in slices so that other work can run,
+   * and the removal resumes at the next start after a crash or `close`. Awaiting the write waits for the whole removal.
+   * Inside `batch`, deleting more than 10,000 records throws `BatchTooLarge`.
    */
   override delete(key: string): Write {
     return super.delete(key);
   }
 
-  /** Resolves once everything written up to now is durable. Rejects like an awaited write. */
+  /** Resolves when all earlier writes are durable. Rejects with the same errors as an awaited write. */
   async flush(): Promise<void> {
     this.#emitter.emitSafely('flushing');
     await this.#node.flush();
   }
 
-  // ---------------------------------------------------------------- other members
+  // ---------------------------------------------------------------- quorums and sessions
 
   /**
-   * The same store, whose writes ask for more: `store.with({ w: 'quorum' }).register('x').set(1)`. Throws `InvalidOption`; the
-   * writes throw `QuorumImpossible` before anything is written when there are too few members, and `await` rejects with
-   * `QuorumNotReached` when the time is over.
+   * Returns a view of this store whose writes use `options`: `store.with({ w: 'quorum' }).register('x').set(1)`.
+   *
+   * Throws `InvalidOption`. If the cluster has too few members, a write throws `QuorumImpossible` and writes nothing.
+   * An awaited write rejects with `QuorumNotReached` on timeout.
    */
   with(options: WriteOptions): View {
     return new View(this.#host, this.#demandOf(options));
   }
 
   /**
-   * Brings what `r` members have under `key` here, this one counting for one when it is a member; then reads as always see
-   * it. With R + W > N (and no membership change in between) that is every write that had been acknowledged, deletes too.
-   * What was found to be missing is repaired by it. Throws `QuorumNotReached`, `QuorumImpossible`, `InvalidOption`,
-   * `OutsideInterests`, `StorageClosed`, and the signal's reason.
+   * Performs a quorum read: pulls the data under `key` from `r` members, so that later local reads include it. This
+   * node counts toward `r` if it is a member. If R + W > N and membership has not changed, the result includes every
+   * acknowledged write and delete. Anything that the local replica lacked is stored (read repair).
+   *
+   * Throws `QuorumNotReached`, `QuorumImpossible`, `InvalidOption`, `OutsideInterests`, `StorageClosed`, or the
+   * signal's reason.
    *
    *     await store.refresh('cart', { r: 'quorum' });
    *     store.set('cart').values();
@@ -337,7 +358,7 @@ export class Store extends Handles<Write> {
     checkScope(scope);
     const interests = this.#interests();
     if (interests !== null && !interests.some((prefix) => key.startsWith(prefix))) {
-      const text = 'this leaf does not hold that key: ask a member, or have it hold a prefix that contains the key';
+      const text = 'This leaf does not hold that key. Ask a member, or call hold() with a prefix of the key.';
       throw new HearsayError('OutsideInterests', text, { key, interests });
     }
     const start = isPrefix ? keysPrefix(key) : keyPrefix(key);
@@ -348,8 +369,9 @@ export class Store extends Handles<Write> {
   }
 
   /**
-   * A session: reads and writes at this store that can go on at another without ever going backwards. With a `token` of an
-   * earlier one, resolves once this store has all that it had seen. Throws `InvalidSession`, `Timeout`, `StorageClosed`.
+   * Starts a session, which can move to another node without ever seeing older data. Given the `token` of an earlier
+   * session, resolves when this store has everything that session had seen. Throws `InvalidSession`, `Timeout`,
+   * `StorageClosed`.
    */
   async session({ token, timeoutMs, signal, ...options }: SessionOptions = {}): Promise<Session> {
     checkWait({ timeoutMs, signal });
@@ -368,10 +390,11 @@ export class Store extends Handles<Write> {
   }
 
   /**
-   * For leaves: the key prefixes to hold from now on, at most 100, in the place of those before. Resolves when that is noted. What
-   * is new comes with the next node that is met: `synced()` waits for it. What is not wanted any more stays until some member has all
-   * that was written there, and is then let go: to those who watch, nothing changes by it. Throws `InvalidOption`,
-   * `NotPermitted` for keys that its token is not for, `TooManyPrefixes`, `StorageClosed`.
+   * Leaves only: replaces the key prefixes that this leaf holds (at most 100). Resolves when the change is durable.
+   *
+   * Data under a new prefix arrives with the next sync; `synced()` waits for it. Data under a dropped prefix stays
+   * until a member has all local writes to it. It is then evicted, and watches report no change. Throws
+   * `InvalidOption`, `NotPermitted` if the token does not cover a prefix, `TooManyPrefixes`, `StorageClosed`.
    *
    *     await store.hold(['list:home', 'list:work']);
    */
@@ -381,7 +404,7 @@ export class Store extends Handles<Write> {
     await this.#node.flush();
   }
 
-  /** On which members what is under `key` is, durable, as far as they have told this one. */
+  /** Reports which members have durably stored the data under `key`, according to what they last advertised. */
   copies(key: string): Copies {
     const start = keyPrefix(key);
     const dots = [];
@@ -398,21 +421,28 @@ export class Store extends Handles<Write> {
   // ---------------------------------------------------------------- watching
 
   /**
-   * What changes under the keys that begin with `prefix` ('' for all), from here and from peers, once it is durable:
-   * the newest state of each thing that changed, deletes included. Throws `InvalidClock`, `InvalidOption`, `StorageClosed`.
+   * Watches the keys that start with `prefix` ('' for all). Yields the latest state of each record that changes,
+   * locally or through a peer, once the change is durable. Deletes are included. Throws `InvalidClock`,
+   * `InvalidOption`, `StorageClosed`.
    *
    *     for await (const item of store.watch('user:', { since: saved })) { …; saved = item.clock; }
    *
-   * Leaving the loop ends it, and so do `signal` and `close()`. A reader that is slower than the changes gets the newest
-   * states and misses those in between. A time to live that ends is told as it ends, and perhaps again when the record is
-   * removed; of very many at once only then, a minute later or so. With `since`, those that ended meanwhile are told first.
+   * The watch ends when you leave the loop, abort `signal` or close the store. A slow reader gets the latest states and
+   * skips intermediate ones.
+   *
+   * An expiry is reported when it happens, and possibly again when the record is removed. If very many records expire
+   * at once, some are reported only on removal, about a minute later. With `since`, records that have expired in the
+   * meantime are reported first.
    */
   watch(prefix = '', options: WatchOptions = {}): Watch {
     this.#refuseWhenOver();
     return this.#watches.begin(prefix, options);
   }
 
-  /** Tells all who hold its key something that nobody stores, and those who listen here: for `hearsay/presence`. Throws `InvalidOption`. */
+  /**
+   * Sends an ephemeral presence update to local listeners and to all peers that hold its key. The update is not stored.
+   * Used by `hearsay/presence`. Throws `InvalidOption`.
+   */
   share(word: PresenceWord): void {
     checkPresence(word);
     if (this.#closing !== undefined) return;
@@ -423,9 +453,11 @@ export class Store extends Handles<Write> {
   // ---------------------------------------------------------------- backups
 
   /**
-   * A backup of all that is durable now, as bytes to be written to a file as they come; `restore` makes a store of it. It reads
-   * one state, whatever is written meanwhile, and as fast as its reader takes it; leaving the loop ends it. Until it ends the
-   * data file does not use room again. Throws `InvalidClock`, `BackupAhead`, `RecordDamaged`, `StorageClosed`, the signal's reason.
+   * Streams a backup of all data written so far. Write the bytes to a file; `restore` turns the file into a store.
+   *
+   * The backup reads one consistent snapshot, at the pace of its consumer. Leaving the loop ends it. While it runs, the
+   * data file cannot reuse free space. Throws `InvalidClock`, `BackupAhead`, `RecordDamaged`, `StorageClosed`, or the
+   * signal's reason.
    *
    *     await pipeline(store.backup(), createWriteStream('monday.backup'));
    *     await pipeline(store.backup({ since: await backupSince('monday.backup') }), createWriteStream('tuesday.backup'));
@@ -441,8 +473,8 @@ export class Store extends Handles<Write> {
   }
 
   /**
-   * What lives under the keys that begin with `prefix`, one thing after the other, as of one instant. Throws `RecordDamaged`,
-   * `StorageClosed`, and the signal's reason.
+   * Yields the live values under the keys that start with `prefix`, from one consistent snapshot. Throws
+   * `RecordDamaged`, `StorageClosed`, or the signal's reason.
    */
   async *export({ prefix = '', signal }: ExportOptions = {}): AsyncGenerator<ExportedItem, void> {
     const snapshot = await this.#snapshot();
@@ -454,8 +486,9 @@ export class Store extends Handles<Write> {
   }
 
   /**
-   * Makes things be as `items` say, by ordinary writes, in one batch: at most 10,000. What is so already is left alone, so it
-   * may be repeated. Throws `InvalidItem`, `BatchTooLarge`, and what writes throw; then nothing was written.
+   * Imports up to 10,000 exported items as ordinary writes in one batch. Values that already match are skipped, so it
+   * is safe to repeat an import. Throws `InvalidItem`, `BatchTooLarge`, and any error of a write; in that case nothing
+   * is written.
    */
   async import(items: readonly ExportedItem[]): Promise<ImportResult> {
     let result: ImportResult | undefined;
@@ -465,7 +498,7 @@ export class Store extends Handles<Write> {
     return result as ImportResult;
   }
 
-  /** All that was written before; of a store that has failed, what is durable. */
+  /** Returns a snapshot that includes all earlier writes. If the store has failed, it includes the durable ones. */
   async #snapshot(): Promise<Snapshot> {
     if (this.#closing !== undefined) throw closed();
     if (this.#node.failure === undefined) await this.flush();
@@ -474,16 +507,19 @@ export class Store extends Handles<Write> {
 
   // ---------------------------------------------------------------- peers
 
-  /** Keeps this store connected to the node at `url` (`http://host:port` or `ws://host:port`), from now on. Throws `InvalidUrl`. */
+  /**
+   * Connects to the node at `url` (`http://host:port` or `ws://host:port`) and reconnects as needed. Throws
+   * `InvalidUrl`.
+   */
   join(url: string): void {
     this.#refuseWhenOver();
     this.#peers.join(url);
   }
 
   /**
-   * Resolves once there is a peer, every peer that is connected has what was here when you asked, and this store has what they
-   * had told of by then. That includes open documents. What is written meanwhile is not waited for.
-   * Throws `Timeout`, `StorageClosed`, and the signal's reason.
+   * Resolves when at least one peer is connected, every connected peer has the data that this store had at the time of
+   * the call, and this store has the data that they had advertised by then. That includes open documents. Later writes
+   * are not waited for. Throws `Timeout`, `StorageClosed`, or the signal's reason.
    */
   async synced(options: SyncedOptions = {}): Promise<void> {
     checkWait(options);
@@ -495,14 +531,14 @@ export class Store extends Handles<Write> {
     this.#emitter.emitSafely('caughtUp');
   }
 
-  /** It is alone, or has compared clocks with a member since it started. */
+  /** True if the node is standalone or has compared clocks with a member since it started. Once true, it stays true. */
   get isReady(): boolean {
     return this.#standing.isReady;
   }
 
   /**
-   * Resolves once this store is ready: it is alone, or has compared clocks with a member. Throws `Timeout`, `StorageClosed`,
-   * and the signal's reason.
+   * Resolves when `isReady` is true: the node is standalone or has compared clocks with a member. Throws `Timeout`,
+   * `StorageClosed`, or the signal's reason.
    */
   async ready(options: SyncedOptions = {}): Promise<void> {
     checkWait(options);
@@ -510,7 +546,7 @@ export class Store extends Handles<Write> {
     await this.#standing.ready(options);
   }
 
-  /** After each turn in which something happened. */
+  /** Called after each turn of the event loop in which something happened. */
   #moved(): void {
     const isNews = this.#standing.moved(this.#emitter.count('status') > 0);
     if (isNews) this.#emitter.emit('status', this.status());
@@ -519,9 +555,11 @@ export class Store extends Handles<Write> {
   // ---------------------------------------------------------------- membership
 
   /**
-   * Leaves the cluster for good, or until it is opened again: refuses writes from now on, waits until every connected member
-   * has all that is here and one of them stays, says so in the table of members, and closes the store. Throws `LeaveFailed`
-   * when that does not come about in time; then it stays a member, and takes writes again.
+   * Leaves the cluster and closes the store. Opening the store again rejoins the cluster.
+   *
+   * The node refuses new writes, waits until every connected member has all its data and at least one of them is
+   * staying, and records its departure in the membership table. Throws `LeaveFailed` on timeout; the node then remains
+   * a member and accepts writes again.
    */
   async leave(options: SyncedOptions = {}): Promise<void> {
     await this.#depart(options);
@@ -535,8 +573,9 @@ export class Store extends Handles<Write> {
   }
 
   /**
-   * Makes a token: what a leaf proves instead of the cluster key, and a client of the HTTP API shows. It is shown this once; the list has all but its
-   * secret. Throws `KeyMissing` on a store without a key, `InvalidToken`, `TooManyTokens`, `StorageClosed`.
+   * Creates an access token. Leaves and HTTP API clients use tokens instead of the cluster key. The token is returned
+   * only this once; `tokens()` lists it without its secret. Throws `KeyMissing` if the store has no cluster key,
+   * `InvalidToken`, `TooManyTokens`, `StorageClosed`.
    */
   async createToken({ name, mode, prefixes = [''], expiresMs = null }: TokenOptions): Promise<string> {
     this.#refuseWhenOver();
@@ -547,23 +586,24 @@ export class Store extends Handles<Write> {
   }
 
   /**
-   * Invites somebody to the web app that this node serves (`listen.serve`): behind `#invite=` in its URL the code gets a page
-   * a token for writing, once, within a day. Kept in memory alone. Throws `AppMissing` where no app is served, or none with a key.
+   * Creates an invitation to the web app that this node serves (`listen.serve`). A page opened with `#invite=<code>` in
+   * its URL exchanges the code for a write token. The code works once, expires after a day, and is kept only in memory.
+   * Throws `AppMissing` if the store serves no app or has no cluster key.
    */
   createInvitation(): Invitation {
     const invitations = this.#served?.invitations;
     if (invitations !== undefined) return invitations.create();
-    throw new HearsayError('AppMissing', 'this store serves no web app, or has no cluster key: see listen.serve');
+    throw new HearsayError('AppMissing', 'Invitations need the options listen.serve and key.');
   }
 
-  /** Tokens that were made, the oldest first, without their secrets. */
+  /** Lists the tokens that were created, oldest first, without their secrets. */
   tokens(): ListedToken[] {
     return this.#node.tokens();
   }
 
   /**
-   * Revokes a token by its id: leaves that came with it are turned away, here at once, elsewhere as the news arrives.
-   * Throws `InvalidToken`, `StorageClosed`.
+   * Revokes a token by id. This node refuses leaves that use the token immediately; other members do so once the
+   * revocation reaches them. Throws `InvalidToken`, `StorageClosed`.
    */
   async revokeToken(id: string): Promise<void> {
     this.#refuseWhenOver();
@@ -572,9 +612,11 @@ export class Store extends Handles<Write> {
   }
 
   /**
-   * Removes a node from the cluster for good, by its id: it does not count any more, and is turned away until it comes back
-   * under a new id (`rejoin`). What only it had is lost with it. `isForced`: also one that is connected. Throws
-   * `MemberUnknown`, `MemberAlive`, `RemoveSelf`, `StorageClosed`. Resolves once it is durable here.
+   * Permanently removes the node with this id from the cluster. The node stops counting as a member and is refused
+   * until it returns under a new id (option `rejoin`). Data that only that node had is lost. Set `isForced` to remove a
+   * node that is connected.
+   *
+   * Resolves when the removal is durable locally. Throws `MemberUnknown`, `MemberAlive`, `RemoveSelf`, `StorageClosed`.
    */
   async remove(node: string, { isForced = false }: { readonly isForced?: boolean } = {}): Promise<void> {
     this.#refuseWhenOver();
@@ -582,9 +624,9 @@ export class Store extends Handles<Write> {
     await this.#node.flush();
   }
 
-  // ---------------------------------------------------------------- looking in
+  // ---------------------------------------------------------------- inspection
 
-  /** How it stands: node, cluster, links, counts. Plain JSON values. */
+  /** Returns the current state of the node, its cluster, its links and its counters, as plain JSON values. */
   status(): StoreStatus {
     const { failure, state } = this.#node;
     const { kind, pendingBytes } = this.#storage;
@@ -602,14 +644,14 @@ export class Store extends Handles<Write> {
     };
   }
 
-  /** Questions about why things are as they are: who wrote what, what differs, what a delete waits for. */
+  /** Returns the inspector, which explains who wrote a value, how replicas differ and why a tombstone is still kept. */
   inspect(): Inspector {
     return this.#inspector;
   }
 
   /**
-   * The metrics of docs/reference/METRICS.md as Prometheus reads them (text format 0.0.4). Throws `DependencyMissing` without the
-   * package prom-client.
+   * Returns the metrics listed in docs/reference/METRICS.md, in Prometheus text format 0.0.4. Throws
+   * `DependencyMissing` if the package prom-client is not installed.
    */
   metrics(): Promise<string> {
     return this.#export();
@@ -629,8 +671,8 @@ export class Store extends Handles<Write> {
   }
 
   /**
-   * How it stands, now and whenever a link, a member or the whole changes its state, until the store is closed or `signal`
-   * says so. A slow reader gets the newest and misses those in between.
+   * Yields the current status, then a new one after each `status` event, until the store closes or `signal` is aborted.
+   * A slow reader gets the latest status and skips intermediate ones.
    */
   watchStatus({ signal }: { readonly signal?: AbortSignal | undefined } = {}): AsyncGenerator<StoreStatus, void> {
     return latest({
@@ -648,12 +690,12 @@ export class Store extends Handles<Write> {
     });
   }
 
-  /** The port it listens on, null when it does not. */
+  /** The port that the store listens on, or null if it is not listening. */
   get port(): number | null {
     return this.#served?.port ?? null;
   }
 
-  /** Where it listens, as others may join it: `http://host:port`; null when it does not. */
+  /** The listening address as `http://host:port`, for other nodes to join. Null if the store is not listening. */
   get address(): string | null {
     if (this.#served === null) return null;
     const { host, port } = this.#served;
@@ -675,7 +717,7 @@ export class Store extends Handles<Write> {
     return this;
   }
 
-  // ---------------------------------------------------------------- the end
+  // ---------------------------------------------------------------- closing and failure
 
   #refuseWhenOver(): void {
     if (this.#closing !== undefined) throw closed();
@@ -689,7 +731,7 @@ export class Store extends Handles<Write> {
     else this.#platform.warn(raised);
   }
 
-  /** No more dialling, and an end to what waits. */
+  /** Stops dialling and ends all watches and waits. */
   #stop(error: HearsayError | null): void {
     void this.#peers.stop();
     for (const wake of [...this.#statusWatchers]) wake();
@@ -698,9 +740,8 @@ export class Store extends Handles<Write> {
   }
 
   /**
-   * Finishes what is under way, commits, says goodbye to peers, and closes the store. Pending writes become durable; new
-   * ones are refused with `StorageClosed`. Rejects when the last commit fails; everything is released all the same.
-   * Idempotent.
+   * Closes the store: commits pending writes, says goodbye to peers and releases the storage. New writes throw
+   * `StorageClosed`. Rejects if the last commit fails, but still releases everything. Idempotent.
    */
   close(): Promise<void> {
     if (!this.#isClosing) {
@@ -722,12 +763,12 @@ export class Store extends Handles<Write> {
     }
   }
 
-  /** For `await using`: as `close`. */
+  /** Calls `close`. Supports `await using`. */
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
   }
 }
 
 function closed(): HearsayError {
-  return new HearsayError('StorageClosed', 'this store is closed: open it again');
+  return new HearsayError('StorageClosed', 'The store is closed. Open it again.');
 }

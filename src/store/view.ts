@@ -1,6 +1,6 @@
 /**
- * The store as one caller wants it: `store.with({ w: 'quorum' })` is the same store, whose writes wait for more; a session
- * is one that remembers what it has seen, and takes that along to another node.
+ * Views and sessions. `store.with({ w: 'quorum' })` returns a view of the store whose writes use those options. A
+ * session is a view that can carry what it has seen to another node.
  */
 import type { Edit } from '../../crdts/engine.ts';
 import { Handles, type Host } from '../../crdts/handles.ts';
@@ -15,24 +15,29 @@ import { checkScope, type Scope } from '../node/scope.ts';
 import type { Demand, WritingHost } from './store-host.ts';
 import { positions } from './positions.ts';
 
-/** What a write asks for beyond being durable here. */
+/** What a write requires beyond local durability. */
 export interface WriteOptions {
   /**
-   * How many members must have it, durable, this one included when it is one, before the write resolves: `one`, `two`,
-   * `three`, `quorum` (more than half), `all`, or a number. N counts members that are down, not those that left or were
-   * removed. Default: the store's `w`; without one, a write resolves when it is durable here.
+   * How many members must store the write durably before it resolves: `one`, `two`, `three`, `quorum` (more than half),
+   * `all`, or a number. This node counts if it is a member. The total includes members that are down, but not those
+   * that left or were removed. Default: the store's `w`. If neither is set, a write resolves when it is durable
+   * locally.
    */
   readonly w?: Level | undefined;
-  /** ms to wait for them at most, 1 or more; default 5,000. Then `QuorumNotReached`, and the write stays. */
+  /**
+   * Maximum wait for `w`, in milliseconds, at least 1. The write then rejects with `QuorumNotReached` but is not
+   * undone. Default: 5,000.
+   */
   readonly timeoutMs?: number | undefined;
   readonly signal?: AbortSignal | undefined;
   /**
-   * A name of the write, 1–128 bytes of text: written again under it within 10 minutes, here or where the first try has
-   * arrived, it does nothing, and resolves with the receipt of the first. For single writes and batches alike. Where only the name
-   * of the first try has arrived, it waits up to `timeoutMs` for the rest, then rejects with `OperationPending`.
+   * An idempotency key of 1–128 bytes, for a single write or a batch. A retry with the same id within 10 minutes writes
+   * nothing and resolves with the first attempt's receipt. This works on any node that the first attempt has reached.
+   * If only the id has arrived there, the retry waits up to `timeoutMs` for the data, then rejects with
+   * `OperationPending`.
    */
   readonly operationId?: string | undefined;
-  /** On whose behalf: for log lines and traces. */
+  /** The request id and trace context to use in logs and spans. */
   readonly scope?: Scope | undefined;
 }
 
@@ -43,7 +48,7 @@ export function checkWriteOptions(options: WriteOptions): Demand {
   check('w', w, isLevel, "'one', 'two', 'three', 'quorum', 'all' or a number");
   checkWait({ timeoutMs, signal });
   const isId = operationId === undefined || typeof operationId === 'string';
-  check('operationId', operationId, isId, 'text of 1–128 bytes');
+  check('operationId', operationId, isId, 'a string of 1–128 bytes');
   checkScope(scope);
   return { w, timeoutMs, signal, operationId, scope };
 }
@@ -53,25 +58,25 @@ export function checkWait({ timeoutMs, signal }: WaitOptions): void {
   check('signal', signal, signal === undefined || signal instanceof AbortSignal, 'an AbortSignal');
 }
 
-/** Handles whose writes ask for what `with` was given. Reads are the store's. */
+/** A view of a store whose writes use the options passed to `Store.with`. Reads are the same as on the store. */
 export class View extends Handles<Write> {
   readonly #store: WritingHost;
   readonly #demand: Demand;
 
-  /** Not for users: see `Store.with`. */
+  /** Internal: use `Store.with`. */
   constructor(store: WritingHost, demand: Demand, host: Host<Write> = new DemandingHost(store, demand)) {
     super(host);
     this.#store = store;
     this.#demand = demand;
   }
 
-  /** As `Store.batch`. */
+  /** Like `Store.batch`, with this view's write options. */
   batch(compose: (view: this) => unknown): Write {
     return this.#store.batch(() => compose(this), this.#demand);
   }
 }
 
-/** Passes everything on, writes with a demand. */
+/** Forwards every call to the store and adds the view's options to writes. */
 class DemandingHost implements Host<Write> {
   readonly #store: WritingHost;
   readonly #demand: Demand;
@@ -113,27 +118,29 @@ class DemandingHost implements Host<Write> {
 }
 
 /**
- * Reads and writes that never go backwards, also over nodes: what `token()` gives is taken to another member's `session`.
+ * A session never sees older data than it has already read or written, even on another node. To move it, pass the
+ * result of `token()` to `session` on another member.
  *
  *     const session = await store.session();
  *     await session.register('cart').set(['tea']);
- *     const token = await session.token();            // in a cookie, say
+ *     const token = await session.token();            // keep it in a cookie, for example
  *     …
  *     const there = await other.session({ token });   // waits until that node has what this session has seen
- *     there.register('cart').get();                   // ['tea'], or something later
+ *     there.register('cart').get();                   // ['tea'], or a later value
  */
 export class Session extends View {
   readonly #token: () => Promise<string>;
 
-  /** Not for users: see `Store.session`. */
+  /** Internal: use `Store.session`. */
   constructor(store: WritingHost, demand: Demand, token: () => Promise<string>) {
     super(store, demand);
     this.#token = token;
   }
 
   /**
-   * What this session has written and may have read, as text of at most about 2,800 characters. Resolves once all of it is
-   * durable here. Throws `SessionTooLarge` when a member has been away for so long that too much is not on it yet.
+   * Returns a token of up to about 2,800 characters that covers everything this session has written or may have read.
+   * Resolves when all of that is durable locally. Throws `SessionTooLarge` if a member has been offline for so long
+   * that the data it lacks cannot be described in a token.
    */
   token(): Promise<string> {
     return this.#token();

@@ -1,9 +1,9 @@
 /**
- * Change feeds for apps: `for await (const item of store.watch('user:'))`. The pure half is replica/feed.ts; here are the
- * promises around it, and items as apps see them.
+ * Change feeds for apps: `for await (const item of store.watch('user:'))`. The pure logic is in replica/feed.ts. This
+ * file adds the promises and builds the items that apps see.
  *
- * Pages are read only while somebody waits for an item, so a slow reader costs no more than its feed's buffer; and only
- * at moments when everything is sealed, so that a page can wait for the one commit that makes all of it durable.
+ * A page is read only while a reader is waiting, so a slow reader costs no more than its feed's buffer. Pages are also
+ * read only when no batch is open, so that a single commit makes the whole page durable.
  */
 import { readStored } from '../../crdts/corruption.ts';
 import { isCorruptionError } from '../../crdts/engine.ts';
@@ -24,40 +24,49 @@ import { decodePosition, encodePosition, Feed, type FeedPage, type FeedSource } 
 
 export interface WatchOptions {
   /**
-   * The `clock` of an item seen before: go on from there, with what has changed meanwhile, deletes included. `'start'`:
-   * list everything first. Default: only what changes from now on.
+   * Where to start. Pass the `clock` of an earlier item to resume with everything that has changed since, including
+   * deletes. Pass `'start'` to list all existing data first. Default: only future changes.
    */
   readonly since?: string | undefined;
-  /** Ends the iteration when it is aborted. */
+  /** Ends the iteration when aborted. */
   readonly signal?: AbortSignal | undefined;
-  /** Changed paths to remember for a slow reader, 1–1,000,000, each up to 1 KiB; beyond it, it resumes from the index. Default 1,024. */
+  /**
+   * How many changed paths to buffer for a slow reader, 1–1,000,000. Each uses up to 1 KiB. If the buffer overflows,
+   * the watch catches up from the index. Default: 1,024.
+   */
   readonly bufferMax?: number | undefined;
 }
 
-/** One thing has changed: what is there now. The same state may be told twice. */
+/** The current state of a record that changed. The same state may be delivered twice. */
 export interface WatchChange {
   readonly type: Exclude<TypeName, 'map'>;
   readonly key: string;
-  /** The fields on the way through maps, outermost first; empty for what stands under the key itself. */
+  /** The path through nested maps, outermost field first. Empty for a value directly under the key. */
   readonly fields: readonly string[];
-  /** Of a set: the element that was added or removed. */
+  /** For a set: the element that was added or removed. */
   readonly element?: Value;
-  /** False: it was deleted, removed, reset, disabled or has expired. */
+  /** False if the value was deleted, removed, reset or disabled, or has expired. */
   readonly isPresent: boolean;
-  /** Equal for equal states of one thing: a feed that has many readers need not write each of them anew. */
+  /**
+   * An opaque string that is equal for equal states of one record. A feed with many readers can use it to encode each
+   * state only once.
+   */
   readonly state: string;
   /**
-   * A register's value, a counter's sum (a bigint beyond ±(2^53 − 1)), true for a flag or element; absent where nothing is. To read it throws
-   * `RecordDamaged` where the disk has damaged it.
+   * A register's value, a counter's sum (a bigint beyond ±(2^53 − 1)), or true for a flag or set element. Absent if
+   * `isPresent` is false. Reading it throws `RecordDamaged` if the stored value is corrupt.
    */
   readonly value?: Value;
-  /** Pass it as `since`, here or on another node of the cluster: nothing after this item is missed, some may come again. */
+  /**
+   * Pass this as `since` to resume, on any node of the cluster. No later change is missed, but some may be repeated.
+   */
   readonly clock: string;
 }
 
 /**
- * A full listing follows, up to `listing-ends`: for `since: 'start'`, and where `since` is so old that deletes since then
- * were forgotten. What is under the prefix and does not come between the two is not there any more.
+ * Starts a full listing, which lasts until `listing-ends`. A watch sends one for `since: 'start'`, or if `since` is so
+ * old that later tombstones have been garbage-collected. Anything under the prefix that the listing omits does not
+ * exist.
  */
 export interface ListingBegins {
   readonly type: 'listing-begins';
@@ -71,17 +80,19 @@ export interface ListingEnds {
 
 export type WatchItem = WatchChange | ListingBegins | ListingEnds;
 
-/** Records or dots that are read at once; larger pages block the event loop longer. */
+/** The maximum number of records or dots per page. Larger pages block the event loop for longer. */
 const PAGE_MAX = 256;
-/** Payloads that are read at once; a page ends with the record that takes it beyond, of 1 MiB at most. Each watch may hold one. */
+/**
+ * Payload bytes per page. The record that exceeds the limit (at most 1 MiB) is the last. Each watch may hold one page.
+ */
 const PAGE_BYTES = 256 * 1024;
 
 export interface WatchHost {
   readonly source: FeedSource;
-  /** As `Node.atSeal`. */
+  /** See `Node.atBatchClose`. */
   atBatchClose(callback: (commit: Commit) => void): void;
   nowMs(): number;
-  /** The watch has ended. */
+  /** Called when the watch ends. */
   ended(watch: Watch): void;
 }
 
@@ -92,7 +103,10 @@ interface Reader {
 
 const DONE = { done: true, value: undefined } as const;
 
-/** A running watch. Leaving the loop ends it; so do `signal` and closing the store. Throws `StorageFailed` when the store has failed. */
+/**
+ * A running watch. It ends when you leave the loop, abort `signal` or close the store. Iteration throws `StorageFailed`
+ * if the store fails.
+ */
 export class Watch implements AsyncIterableIterator<WatchItem, undefined> {
   readonly #host: WatchHost;
   readonly #feed: Feed;
@@ -107,8 +121,8 @@ export class Watch implements AsyncIterableIterator<WatchItem, undefined> {
   /** Throws `InvalidClock`, `InvalidOption`, `PathTooLong`. */
   constructor(host: WatchHost, prefix: string, { since, signal, bufferMax = WATCH_BUFFER_DEFAULT }: WatchOptions) {
     check('prefix', prefix, typeof prefix === 'string', 'text');
-    check('since', since, since === undefined || typeof since === 'string', 'the clock of an item');
-    check('bufferMax', bufferMax, isCount(bufferMax, 1, WATCH_BUFFER_MAX), 'a number from 1 to 1,000,000');
+    check('since', since, since === undefined || typeof since === 'string', 'the clock of a watch item');
+    check('bufferMax', bufferMax, isCount(bufferMax, 1, WATCH_BUFFER_MAX), 'an integer from 1 to 1,000,000');
     check('signal', signal, signal === undefined || signal instanceof AbortSignal, 'an AbortSignal');
     this.#host = host;
     this.#signal = signal;
@@ -120,7 +134,7 @@ export class Watch implements AsyncIterableIterator<WatchItem, undefined> {
 
   readonly #abort = (): void => this.end();
 
-  /** Where it begins: as `since`, to begin there again before the first item has come. */
+  /** The watch's starting position. Pass it as `since` to resume if no item has arrived yet. */
   get clock(): string {
     return typeof this.#begin === 'string' ? this.#begin : this.#begin.text;
   }
@@ -153,8 +167,8 @@ export class Watch implements AsyncIterableIterator<WatchItem, undefined> {
   }
 
   /**
-   * For the store: a batch was sealed, or there is none to seal. `changed`: its paths, or those whose time to live has ended;
-   * null when there were too many to note.
+   * Internal: called when a batch closes, or when none is open. `changed` lists the paths that changed or expired, or
+   * is null if there were too many to track.
    */
   batchClosed(changed: readonly Path[] | null): void {
     if (changed === null) this.#feed.missed();
@@ -162,14 +176,14 @@ export class Watch implements AsyncIterableIterator<WatchItem, undefined> {
     this.#read();
   }
 
-  /** Ends it; what was not taken is dropped. Idempotent. */
+  /** Ends the watch and discards undelivered items. Idempotent. */
   end(): void {
     this.#close('ended');
     this.#items.length = 0;
     for (const { resolve } of this.#readers.splice(0)) resolve(DONE);
   }
 
-  /** Ends it with an error, told once. */
+  /** Ends the watch with an error, which is delivered once. */
   fail(error: HearsayError): void {
     if (this.#state !== 'open') return;
     this.#close(error);
@@ -186,7 +200,7 @@ export class Watch implements AsyncIterableIterator<WatchItem, undefined> {
     this.#signal?.removeEventListener('abort', this.#abort);
   }
 
-  /** Reads a page when one is wanted and there may be one. */
+  /** Reads a page if a reader is waiting and the feed may have more. */
   #read(): void {
     if (this.#state !== 'open' || this.#isReading || this.#readers.length === 0 || !this.#feed.hasMore) return;
     this.#isReading = true;
@@ -196,12 +210,12 @@ export class Watch implements AsyncIterableIterator<WatchItem, undefined> {
       try {
         items = this.#itemsOf(this.#feed.read(PAGE_MAX, PAGE_BYTES));
       } catch (error) {
-        // What cannot be read cannot be told; whoever resumes gets it once it has been fetched again.
+        // A corrupt record cannot be delivered. A resumed watch gets it once it has been repaired from a peer.
         if (error instanceof HearsayError && isCorruptionError(error)) return this.fail(error);
         throw error;
       }
       if (commit.isDurable) this.#deliver(items);
-      // When it fails, so does the store, and it says so to all its watches.
+      // If the commit fails, the store fails and notifies all its watches.
       else commit.promise.then(() => this.#deliver(items)).catch(() => {});
     });
   }
@@ -214,7 +228,7 @@ export class Watch implements AsyncIterableIterator<WatchItem, undefined> {
       if (reader === undefined) this.#items.push(item);
       else reader.resolve({ done: false, value: item });
     }
-    // A walk may cross a million dots of other keys: everyone else gets a turn in between.
+    // A walk may pass over a million dots of other keys, so yield to the event loop between pages.
     if (this.#readers.length > 0) soon(() => this.#read());
   }
 
@@ -228,7 +242,7 @@ export class Watch implements AsyncIterableIterator<WatchItem, undefined> {
       const position = item === last ? after : before;
       if (item.type === 'state') {
         const change = changeOf(item.path, item.entries, this.#host.nowMs(), position);
-        // What is not there is not listed: it may have expired.
+        // A listing omits absent records, such as expired ones.
         if (change.isPresent || !this.#isListing) items.push(change);
       } else {
         this.#isListing = item.type === 'listing-begins';
@@ -247,7 +261,7 @@ export class Watch implements AsyncIterableIterator<WatchItem, undefined> {
   }
 }
 
-/** A clock as the text that is given out; made when somebody asks, once for all items that share it. */
+/** A clock whose text is encoded on first use and shared by all items at that position. */
 class Position {
   readonly #clock: Clock;
   #text: string | undefined;
@@ -286,7 +300,7 @@ function changeOf(path: Path, entries: readonly Entry[], nowMs: number, position
     },
   });
   if (!isPresent) return change;
-  // Made when somebody asks: it may be large, and whoever has it from another watch does not.
+  // Decode lazily: the value may be large, and the reader may already have it from another watch.
   let value: Value | undefined;
   return Object.defineProperty(change, 'value', {
     get: () => (value ??= readStored(path, () => valueOf(parsePath(path).type, entries, nowMs))),
@@ -294,7 +308,7 @@ function changeOf(path: Path, entries: readonly Entry[], nowMs: number, position
   });
 }
 
-/** Also of a record whose name the disk has damaged. One that is not told of, in a listing, would be taken for one that is gone. */
+/** Parses a path, even a corrupt one. A record that was omitted from a listing would be mistaken for a deleted one. */
 function placeIn(path: Path): ParsedPath {
   try {
     return parsePath(path);
@@ -303,10 +317,10 @@ function placeIn(path: Path): ParsedPath {
   }
 }
 
-/** What `console.log` calls, in Node, Deno and Bun. */
+/** The hook that `console.log` calls in Node, Deno and Bun. */
 const INSPECT = Symbol.for('nodejs.util.inspect.custom');
 
-/** Of what is made when somebody asks, `console.log` would say no more than that there is a getter. `state` is for programs. */
+/** Makes `console.log` print the values of lazy getters. Hides `state`, which is only for programs. */
 const visible = <Item extends object>(item: Item): Item =>
   Object.defineProperty(item, INSPECT, {
     value: () => {
@@ -315,6 +329,6 @@ const visible = <Item extends object>(item: Item): Item =>
     },
   });
 
-/** The dots of a record say what it holds; how many of them live, which ones have expired. */
+/** A record's dots determine its contents, and the number of live dots determines whether it has expired. */
 const stateOf = (path: Path, entries: readonly Entry[], nowMs: number): string =>
   `${path}\0${liveEntries(entries, nowMs).length} ${entries.map(({ actor, n }) => `${actor}${n}`).join(' ')}`;

@@ -1,8 +1,8 @@
 /**
- * All watches of a store. What was sealed is told to each of them, and so is what has expired: nobody writes that it has, so it is
- * looked for (expiry-clock.ts).
+ * Manages all watches of a store. It notifies them of closed batches and of expired records. An expiry is not a write,
+ * so expiry-clock.ts polls for it.
  *
- * Always true: while nobody watches, a batch costs nothing here, and no clock runs.
+ * Invariant: without watches, a batch costs nothing here and no timer runs.
  */
 import type { Engine } from '../../crdts/engine.ts';
 import type { HearsayError } from '../../crdts/error.ts';
@@ -13,12 +13,14 @@ import { ExpiryClock } from './expiry-clock.ts';
 import { SharedRows } from './shared-rows.ts';
 import { Watch, type WatchHost, type WatchOptions } from './watch.ts';
 
-/** Times to live that are told of at once when they end: as many as a watch remembers by default. Others wait for the removal. */
+/**
+ * The maximum number of expiries reported at once, equal to a watch's default buffer. The rest are reported on removal.
+ */
 const EXPIRED_MAX = 1_024;
 
 export type BatchClosing = Pick<Node, 'atBatchClose'>;
 
-/** What is watched: the engine of a node, or one that is kept like it. */
+/** The watched data: a node's engine, or a mirror of it. */
 export type Watched = FeedSource & Pick<Engine, 'expired'>;
 
 export class Watches {
@@ -61,7 +63,7 @@ export class Watches {
     if (this.#watches.size === 0) this.#expiries.stop();
   }
 
-  /** These paths have changed; null: too many to note. */
+  /** Reports changed paths. Null means that there were too many to track. */
   batchClosed(changed: readonly Path[] | null): void {
     if (this.#watches.size === 0) return;
     const paths = changed && [...new Set(changed)];
@@ -77,7 +79,7 @@ export class Watches {
     });
   }
 
-  /** Ends all of them; `error`: the store has failed. */
+  /** Ends all watches, with `error` if the store has failed. */
   end(error: HearsayError | null): void {
     for (const watch of [...this.#watches]) {
       if (error === null) watch.end();
@@ -86,5 +88,5 @@ export class Watches {
   }
 }
 
-/** What has expired since is written nowhere yet: its clock does not tell. */
+/** A resumed watch must check for expiries, because they are not events and so its clock does not reveal them. */
 const isResumed = ({ since }: WatchOptions): boolean => since !== undefined && since !== 'start';
