@@ -1,32 +1,35 @@
 /**
- * The addresses of one other node, by who named them, in the order in which they are worth trying.
+ * The addresses of one other node, grouped by source and ordered for dialling.
  *
- * Three sources name addresses, each for its own reason: the node itself in the member list, its announcements on the
- * LAN, and people with `--join`. None replaces another's list: a list that is wrong must not cost the addresses that
- * work. They take turns in the order below, so that a long list of one source leaves room for the others.
+ * Addresses have three sources: the node's entry in the member list, its announcements on the LAN, and the user's
+ * `--join` option. Each source has its own list, so that a wrong list cannot displace working addresses. The lists are
+ * interleaved, so that a long one leaves room for the others.
  *
- * An address behind which another node answered is left out for a while: addresses move (DHCP), lists of them grow old.
- * It is back as soon as a source names it that did not before.
+ * If a different node answers at an address, the address is skipped for a while, because addresses move (DHCP) and
+ * lists go stale. It is tried again as soon as a source adds it.
  */
 
-/** Addresses to try of one node. A machine with more has them on bridges and tunnels that lead nowhere. */
+/** The maximum number of addresses to try per node. Any more usually belong to unreachable bridges and tunnels. */
 export const ADDRESSES_MAX = 16;
 
-/** How long an address of another node is left out. Shorter: it is dialled in vain more often; longer: missed when it comes back. */
+/**
+ * How long to skip an address at which another node answered. Shorter wastes dials; longer delays reconnection if the
+ * address returns.
+ */
 export const WRONG_ADDRESS_MS = 5 * 60_000;
 
-/** The order is that of trying: announcements are of now, people know what they do, and member lists may be old. */
+/** In dialling order: announcements are current, join URLs are deliberate, and member lists may be stale. */
 const SOURCES = ['sighting', 'join', 'member'] as const;
 
 export type AddressSource = (typeof SOURCES)[number];
 
 export class AddressBook {
   readonly #lists = new Map<AddressSource, readonly string[]>();
-  /** When an address that belongs to another node may be tried again. Only addresses that are in a list. */
+  /** When each wrong address may be tried again. Contains only addresses that are in a list. */
   readonly #wrongUntilMs = new Map<string, number>();
   #worked: string | null = null;
 
-  /** No source names an address, or has named the node at all. */
+  /** True if no source knows the node. */
   get isEmpty(): boolean {
     return this.#lists.size === 0;
   }
@@ -36,7 +39,7 @@ export class AddressBook {
     return this.#lists.has(source);
   }
 
-  /** Whether any source names this address. */
+  /** Whether any source lists this address. */
   names(url: string): boolean {
     return SOURCES.some((source) => this.list(source).includes(url));
   }
@@ -45,7 +48,10 @@ export class AddressBook {
     return this.#lists.get(source) ?? [];
   }
 
-  /** Replaces what `source` says, by at most `ADDRESSES_MAX` addresses. Returns whether one of them is new from it. */
+  /**
+   * Replaces the list of `source`, keeping at most `ADDRESSES_MAX` addresses. Returns true if the list gained an
+   * address.
+   */
   set(source: AddressSource, urls: readonly string[]): boolean {
     const before = new Set(this.list(source));
     const list = [...new Set(urls)].slice(0, ADDRESSES_MAX);
@@ -61,24 +67,24 @@ export class AddressBook {
     this.#forget();
   }
 
-  /** It led to the node: it is tried first from now on. */
+  /** Records that the address reached the node, so that it is tried first. */
   worked(url: string): void {
     this.#worked = url;
     this.#wrongUntilMs.delete(url);
   }
 
-  /** Another node answered there. */
+  /** Records that another node answered at the address. */
   wrong(url: string, nowMs: number): void {
     if (this.#worked === url) this.#worked = null;
     if (this.#all().includes(url)) this.#wrongUntilMs.set(url, nowMs + WRONG_ADDRESS_MS);
   }
 
-  /** The network has changed: an address may be anybody's now. */
+  /** Forgets which addresses were wrong. Call it when the network changes. */
   forgive(): void {
     this.#wrongUntilMs.clear();
   }
 
-  /** At most `ADDRESSES_MAX`, the best first; without those of other nodes and those that are `skipped`. */
+  /** Returns at most `ADDRESSES_MAX` addresses, best first, excluding wrong and `skipped` ones. */
   candidates(nowMs: number, skipped: (url: string) => boolean): string[] {
     return this.#all()
       .filter((url) => nowMs >= (this.#wrongUntilMs.get(url) ?? 0) && !skipped(url))

@@ -1,11 +1,13 @@
 /**
- * With whom connections are wanted: `Target.isWanted` changes here alone. neighbours.ts chooses, among those of whom there is hope.
+ * Decides which nodes to connect to. Only this file changes `Target.isWanted`. neighbours.ts makes the selection among
+ * the nodes that have not been given up.
  *
- * The member list may name thousands that never were (member-list.ts). Where there are too many members for a full mesh, a doubtful
- * one that fails for `DOUBTFUL_ROUNDS` rounds is given up for a while, and others have their turn, after pauses that grow. So those
- * few that are there are found, and whoever was connected once is dialled again as soon as ever.
+ * The member list may contain thousands of nodes that never existed (member-list.ts). If the cluster is too large for a
+ * full mesh, a doubtful member that fails `DOUBTFUL_ROUNDS` dial rounds is given up for a while. Others are tried in
+ * its place, with increasing delays. This finds the few real members, and does not delay redialling a member that was
+ * connected before.
  *
- * Always true: whom people have named to join is wanted; a leaf wants a few members, and tries no more.
+ * Invariants: a node that the user asked to join is always wanted. A leaf wants only a few members and dials no others.
  */
 import type { Timers } from '../system/timers.ts';
 import { type KnownNode, MemberList } from './member-list.ts';
@@ -13,9 +15,12 @@ import { type Candidate, CHOSEN_COUNT, neighboursOf, neighboursOfLeaf } from './
 import { isDoubtful, type Target } from './target.ts';
 import type { Targets } from './targets.ts';
 
-/** As many as make a member *down* (detector.ts). */
+/** The same number of failed dials that marks a member *down* (detector.ts). */
 const DOUBTFUL_ROUNDS = 3;
-/** Pauses until others take the place of those that were given up; each is twice the last one, until there is news or one answers. */
+/**
+ * The delay before replacing members that were given up. It doubles each time, until a new member appears or one
+ * answers.
+ */
 const REPLACE_MS = { first: 1_000, last: 60_000 } as const;
 
 export interface ChoiceParts {
@@ -25,11 +30,11 @@ export interface ChoiceParts {
   readonly timers: Timers;
   readonly random: () => number;
   readonly isLinked: (target: Target) => boolean;
-  /** Whether one more newcomer may have its turn at once. */
+  /** Whether the rate limit allows dialling one more new member now. */
   readonly mayTry: () => boolean;
-  /** A target's `isWanted` has changed, or its addresses have. */
+  /** Called when a target's `isWanted` or addresses change. */
   readonly changed: (target: Target) => void;
-  /** It is not to be dialled for now. */
+  /** Stops dialling the target for now. */
   readonly rest: (target: Target) => void;
 }
 
@@ -46,7 +51,7 @@ export class Choice {
     this.#targets = parts.targets;
   }
 
-  /** Decides anew with whom a connection is wanted. */
+  /** Recomputes which connections are wanted. */
   choose(): void {
     const known = [...this.#targets.nodes()];
     const hopeful = known.filter(({ node }) => !this.#isGivenUp(node as string));
@@ -62,7 +67,7 @@ export class Choice {
   #neighbours(hopeful: readonly Target[]): ReadonlySet<string> {
     const { role, self } = this.#parts;
     if (role === 'leaf') return neighboursOfLeaf(hopeful.map((target) => this.#candidateOf(target)));
-    // Where some never were, there may be thousands: among those no choice would find the few that are there.
+    // The list may hold thousands of bogus nodes, and a selection among all of them would miss the few real ones.
     const isTrusted = (target: Target): boolean => !this.#list.isDoubted || !isDoubtful(target);
     const chosen = neighboursOf(
       self(),
@@ -87,7 +92,7 @@ export class Choice {
       if (target.book.has('member') && !isNamed) this.#targets.withdraw(target, 'member');
     }
     if (news.length > 0) this.#replaceMs = REPLACE_MS.first;
-    // Newcomers first: they are likelier to be there than those that found no room before.
+    // New members go first. They are more likely to exist than those that found no slot earlier.
     const changed = [...this.#name(news, 1), ...this.#name(others, Number.POSITIVE_INFINITY)];
     this.choose();
     if (this.#list.isDoubted) this.#tryMore(this.#targetsOf(news));
@@ -97,7 +102,7 @@ export class Choice {
     }
   }
 
-  /** Newcomers have their turn at once, but not a flood of them: as with announcements. */
+  /** Yields the targets of new members, under the same rate limit as announcements. */
   *#targetsOf(news: readonly KnownNode[]): Generator<Target> {
     for (const { node } of news) {
       const target = this.#targets.of(node);
@@ -107,7 +112,10 @@ export class Choice {
     }
   }
 
-  /** Those for which there is a target now. Without room, they take the places of doubtful ones that have failed `failuresMin` times. */
+  /**
+   * Creates or updates targets, and returns the members that have one. If the table is full, evicts doubtful targets
+   * that have failed at least `failuresMin` times.
+   */
   #name(members: readonly KnownNode[], failuresMin: number): KnownNode[] {
     let isFull = false;
     return members.filter(({ node, addresses }) => {
@@ -123,7 +131,7 @@ export class Choice {
     });
   }
 
-  /** The target of a node that has come by itself. Of a member there was none if it had found no room. */
+  /** Returns the target of a node that has connected. Creates it if the node is a member that had no slot. */
   met(node: string): Target | undefined {
     const member = this.#list.get(node);
     this.#list.forgive(node);
@@ -131,7 +139,7 @@ export class Choice {
     return this.#targets.of(node);
   }
 
-  /** There is a first link with it: from now on there is no doubt that it exists. */
+  /** Called on the first link with the node, which proves that it exists. */
   trust(target: Target): void {
     target.isMet = true;
     this.#list.forgive(target.node as string);
@@ -145,7 +153,7 @@ export class Choice {
     return this.#list.isGivenUp(node, this.#parts.timers.now());
   }
 
-  /** None of its addresses has led to it, once more. */
+  /** Called when another dial round has failed at every address of the target. */
   failed(target: Target): void {
     const isHopeless = isDoubtful(target) && target.redial.failures >= DOUBTFUL_ROUNDS && this.#targets.has(target);
     if (!isHopeless || !this.#list.giveUp(target.node as string, this.#parts.timers.now())) return;
@@ -163,7 +171,7 @@ export class Choice {
     this.#replaceTimer = timers.setTimeout(() => this.#replace(), delayMs);
   }
 
-  /** Others have their turn, in place of those that were given up. */
+  /** Tries other members in place of those that were given up. */
   #replace(): void {
     this.#replaceTimer = null;
     while (!this.#targets.isFull) {
@@ -176,7 +184,7 @@ export class Choice {
     if (this.#list.isDoubted) this.#replaceSoon();
   }
 
-  /** Wants connections with these as well, until there are as many neighbours as a member chooses. */
+  /** Marks more targets as wanted, up to `CHOSEN_COUNT` in total. */
   #tryMore(targets: Iterable<Target>): void {
     if (this.#parts.role === 'leaf') return;
     let count = 0;
@@ -190,7 +198,7 @@ export class Choice {
     }
   }
 
-  /** This machine has woken up, or its network is another: nobody is given up. */
+  /** Makes all members eligible again. Call it after the machine wakes up or changes network. */
   forgiveAll(): void {
     this.#list.forgiveAll();
     this.#replaceMs = REPLACE_MS.first;

@@ -1,18 +1,20 @@
 /**
- * Dials targets, each when its turn has come: the phases of target.ts, and what leads from one to the next. Whom to dial, when a
- * round begins, and what follows when all addresses have failed, mesh.ts decides.
+ * Dials targets and moves them through the phases in target.ts. mesh.ts decides which targets to dial, when a dial
+ * round starts, and what happens after every address has failed.
  *
- * A round begins when the waiting is over. It tries one address after the other; between two of them the target queues again, so that
- * one with many addresses holds up nobody.
+ * A round starts when the target's wait ends, and tries its addresses one at a time. The target requeues after each
+ * address, so that one with many addresses does not delay the others.
  *
- * Who answers at an address answers for all targets that have it: they share an attempt. A URL to join is often that of a member which is
- * known from the run before. Dialled for each, that member would be connected twice, and would say twice what it says at first.
+ * Targets with the same address share one attempt. A join URL often belongs to a member that is known from the previous
+ * run. Without sharing, that member would be connected twice and would send its initial messages twice.
  *
- * A dial that is not done after `dialTimeoutMs` has failed as far as the round is concerned, so a dead address delays nobody. But the
- * line may just be slow: one such *late* dial per address stays open, and becomes an attempt again if it gets an answer.
+ * A dial that takes longer than `dialTimeoutMs` counts as failed for the round, so a dead address causes no further
+ * delay. The link may just be slow, however. One such *late* dial per address stays open, and becomes an attempt again
+ * if it is answered.
  *
- * Always true: at most `DIALS_MAX` late dials; at most one attempt at a target, and `DIALS_MAX` in all; an attempt ends, by `dialTimeoutMs` and
- * `HELLO_TIMEOUT_MS`; a round tries each address once, and at most `ADDRESSES_MAX`.
+ * Invariants: there are at most `DIALS_MAX` attempts and `DIALS_MAX` late dials, and at most one attempt per target.
+ * `dialTimeoutMs` and `HELLO_TIMEOUT_MS` bound every attempt. A round tries at most `ADDRESSES_MAX` addresses, each
+ * once.
  */
 import { HearsayError } from '../../crdts/error.ts';
 import type { Timers } from '../system/timers.ts';
@@ -20,21 +22,30 @@ import type { Connection, Dial, DialOnce } from '../transport/contract.ts';
 import { isRefusal } from '../transport/redial.ts';
 import { type Attempt, IDLE, isDoubtful, type Target } from './target.ts';
 
-/** Attempts at once. More: a burst of packets that a small router drops; fewer: a large cluster comes together later. */
+/**
+ * The maximum number of concurrent attempts. More cause packet bursts that small routers drop; fewer slow the start of
+ * a large cluster.
+ */
 export const DIALS_MAX = 32;
 
-/** Of these, for nodes that only the member list knows of. The rest is free for those that were there. */
+/** How many of those may go to doubtful members. The rest are reserved for nodes that are known to exist. */
 export const DOUBTFUL_DIALS_MAX = 24;
 
-/** From the connection to the hello; both sides send theirs at once. Longer: a port that says nothing is held on to longer. */
+/**
+ * The time allowed between connecting and the hello, which both sides send at once. It bounds how long a silent port
+ * holds an attempt.
+ */
 export const HELLO_TIMEOUT_MS = 15_000;
 
-/** How long a late dial stays open. DNS, TCP, TLS, the upgrade and the proof take up to six round trips: 30 s on the slowest line. */
+/**
+ * How long a late dial stays open. DNS, TCP, TLS, the upgrade and authentication take up to six round trips: 30 s on
+ * the slowest link.
+ */
 export const LATE_DIAL_MS = 45_000;
 
 /**
- * How old an attempt may be that another target shares. Older: its first packets may be lost, and a new attempt would get through at
- * once. Much less: members that are known are dialled beside the URL to join after all.
+ * The maximum age of an attempt that another target may share. An older attempt may have lost its first packets, so a
+ * new one would be faster. With a much lower limit, a known member and its join URL would be dialled separately.
  */
 export const SHARED_MS = 1_000;
 
@@ -42,30 +53,30 @@ export interface DiallerParts {
   readonly timers: Timers;
   readonly dial: DialOnce;
   readonly dialTimeoutMs: number;
-  /** 0: there are no late dials. */
+  /** 0 disables late dials. */
   readonly lateDialMs: number;
-  /** False once nobody names the target any more. */
+  /** False once no source lists the target. */
   readonly isKnown: (target: Target) => boolean;
-  /** Whether a connection is wanted with it, and is not there. */
+  /** Whether the target needs a connection. */
   readonly isDue: (target: Target) => boolean;
-  /** The next address of the round; undefined when all were tried. */
+  /** The round's next address, or undefined if all have been tried. */
   readonly untried: (target: Target) => string | undefined;
-  /** It has no address to try. */
+  /** Called when the target has no address to try. */
   readonly exhausted: (target: Target) => void;
-  /** There is a connection. The attempt goes on until the hello has come: then `over` is to be called, or `failed`. */
+  /** Called when a connection opens. The attempt lasts until the hello arrives; then call `over` or `failed`. */
   readonly opened: (attempt: Attempt, connection: Connection) => void;
-  /** The address has led to none of the targets. */
+  /** Called when the address reached none of the attempt's targets. */
   readonly missed: (attempt: Attempt, reason: string, code: string | undefined) => void;
 }
 
 export class Dialler {
   readonly #parts: DiallerParts;
   readonly #timers: Timers;
-  /** Targets whose turn it is, in order. */
+  /** Targets that are ready to be dialled, in order. */
   readonly #queue = new Set<Target>();
   /** The newest attempt at each address. */
   readonly #attempts = new Map<string, Attempt>();
-  /** By address. */
+  /** Late dials, by address. */
   readonly #late = new Map<string, { readonly dial: Dial; readonly timer: unknown }>();
   #diallingCount = 0;
   #doubtfulCount = 0;
@@ -76,12 +87,12 @@ export class Dialler {
     this.#timers = parts.timers;
   }
 
-  /** Attempts under way. */
+  /** The number of attempts in progress. */
   get diallingCount(): number {
     return this.#diallingCount;
   }
 
-  /** Begins a round at `atMs`, if it is due then. */
+  /** Starts a round at `atMs` if the target still needs a connection then. */
   wait(target: Target, atMs: number): void {
     this.rest(target);
     const timer = this.#timers.setTimeout(
@@ -97,14 +108,14 @@ export class Dialler {
     target.phase = { type: 'waiting', atMs, timer };
   }
 
-  /** Tries the next address of the round as soon as there is room. */
+  /** Tries the round's next address as soon as a slot is free. */
   enqueue(target: Target): void {
     target.phase = { type: 'queued' };
     this.#queue.add(target);
     this.pump();
   }
 
-  /** Whoever has his turn, and room, is dialled. */
+  /** Dials queued targets while slots are free. */
   pump(): void {
     for (const target of this.#queue) {
       if (this.#diallingCount >= DIALS_MAX || this.#isStopped) return;
@@ -136,13 +147,13 @@ export class Dialler {
       url,
       (connection) => {
         const current = attempt.isOver ? this.#resume(attempt) : attempt;
-        if (current === undefined) connection.close('Duplicate', 'this connection is not needed any more');
+        if (current === undefined) connection.close('Duplicate', 'this connection is not needed');
         else this.#opened(current, connection);
       },
       (error) => {
         const code = error instanceof HearsayError ? error.code : undefined;
         if (!attempt.isOver) return this.failed(attempt, error.message, code);
-        // The failure was counted at the timeout. Only a refusal is news.
+        // The failure was counted at the timeout. Only a refusal adds information.
         if (!isRefusal(code ?? '')) return this.#endLate(url);
         const current = this.#resume(attempt);
         if (current !== undefined) this.failed(current, error.message, code);
@@ -168,7 +179,7 @@ export class Dialler {
     return attempt;
   }
 
-  /** Takes the dial out of an attempt that has timed out, so that it is not cancelled with it. */
+  /** Detaches the dial from a timed-out attempt, so that it is not cancelled with the attempt. */
   #keepLate(attempt: Attempt): void {
     const { url, dial } = attempt;
     const { lateDialMs } = this.#parts;
@@ -184,7 +195,10 @@ export class Dialler {
     late?.dial.cancel();
   }
 
-  /** A late dial has an answer. Returns a new attempt for those of its targets that still need one; undefined if none does. */
+  /**
+   * Handles the answer to a late dial. Returns a new attempt for the targets that still need one, or undefined if none
+   * does.
+   */
   #resume({ url, targets }: Attempt): Attempt | undefined {
     this.#endLate(url);
     const due = [...targets].filter((target) => this.#parts.isKnown(target) && this.#parts.isDue(target));
@@ -195,7 +209,7 @@ export class Dialler {
 
   #opened(attempt: Attempt, connection: Connection): void {
     attempt.connection = connection;
-    this.#limit(attempt, HELLO_TIMEOUT_MS, () => connection.close('Silence', 'no hello came'));
+    this.#limit(attempt, HELLO_TIMEOUT_MS, () => connection.close('Silence', 'no hello received'));
     this.#parts.opened(attempt, connection);
   }
 
@@ -204,7 +218,7 @@ export class Dialler {
     attempt.timer = this.#timers.setTimeout(expire, ms);
   }
 
-  /** It has come to nothing. Idempotent. */
+  /** Ends the attempt as failed. Idempotent. */
   failed(attempt: Attempt, reason: string, code?: string): void {
     if (attempt.isOver) return;
     this.over(attempt);
@@ -212,7 +226,7 @@ export class Dialler {
     this.pump();
   }
 
-  /** Whatever became of it; `pump` is to follow, for there is room for the next. Idempotent. */
+  /** Ends the attempt, whatever its outcome. Call `pump` next to use the free slot. Idempotent. */
   over(attempt: Attempt): void {
     if (attempt.isOver) return;
     attempt.isOver = true;
@@ -224,14 +238,14 @@ export class Dialler {
     for (const target of attempt.targets) target.phase = IDLE;
   }
 
-  /** It goes on while there are others for whom it is. */
+  /** Removes the target from the attempt, which continues if it has other targets. */
   #leave(attempt: Attempt, target: Target): void {
     attempt.targets.delete(target);
     target.phase = IDLE;
     if (attempt.targets.size === 0) this.over(attempt);
   }
 
-  /** Ends the waiting, and an attempt that is no connection yet. One that waits for the hello goes on. */
+  /** Cancels the target's wait or unconnected attempt. An attempt that is waiting for the hello continues. */
   rest(target: Target): void {
     const { phase } = target;
     if (phase.type === 'idle') return;
@@ -244,7 +258,10 @@ export class Dialler {
     target.phase = IDLE;
   }
 
-  /** As `rest`, and ends an attempt that waits for the hello: it would be in the way when the node is named again. */
+  /**
+   * Like `rest`, but also ends an attempt that is waiting for the hello. It would be in the way if the node were added
+   * again.
+   */
   drop(target: Target, reason: string): void {
     this.rest(target);
     const { phase } = target;
@@ -253,7 +270,7 @@ export class Dialler {
     if (phase.attempt.isOver) phase.attempt.connection?.close('Refused', reason);
   }
 
-  /** Dials no more. */
+  /** Stops dialling. */
   stop(targets: Iterable<Target>): void {
     this.#isStopped = true;
     for (const url of this.#late.keys()) this.#endLate(url);

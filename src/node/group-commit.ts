@@ -1,15 +1,16 @@
 /**
- * Group commit: what is written in one moment becomes durable together.
+ * Group commit: writes made at about the same time become durable together.
  *
- *     writes ─▶ open ──seal──▶ under way ──the disk has it──▶ durable      peers are told, then those who wrote
- *                │                 │
- *                └───── the disk fails, or the replica ─────▶ failed       all of them at once
+ *     writes ─▶ open ──close──▶ in flight ──on disk──▶ durable      peers are notified, then the writers
+ *                │                  │
+ *                └── the disk or the replica fails ──▶ failed       all commits at once
  *
- * The open commit collects the writes of one turn of the event loop, and is sealed when the turn ends. While `COMMITS_MAX` are
- * under way, it stays open and grows. So the disk sets the pace, and 256 writers who wait share its every sync. A long turn
- * seals before its end when the disk has nothing to do: else the two would wait for each other.
+ * The open commit collects the writes of one turn of the event loop and closes when the turn ends. While `COMMITS_MAX`
+ * commits are in flight, it stays open and grows. The disk therefore sets the pace, and 256 waiting writers share each
+ * fsync. During a long turn, the commit closes early if the disk is idle, so that the CPU and the disk do not wait for
+ * each other.
  *
- * Always true: one commit is open; commits are sealed, handed to the disk and told as durable in one order.
+ * Invariants: exactly one commit is open. Commits are closed, submitted and reported durable in the same order.
  */
 import type { HearsayError } from '../../crdts/error.ts';
 import type { Path } from '../../crdts/path.ts';
@@ -26,8 +27,8 @@ export interface Follower {
 }
 
 /**
- * Writes that become durable together. They share one promise, made only when somebody asks for it, and the commit knows how many
- * of them nobody awaits.
+ * A group of writes that become durable together. They share one lazily created promise, and the commit counts how many
+ * of them are not awaited.
  */
 export class Commit {
   #followers: Follower[] | undefined;
@@ -38,7 +39,7 @@ export class Commit {
   #writeCount = 0;
   #awaitedCount = 0;
 
-  /** Resolves once it is durable; made only when asked for. */
+  /** Resolves when the commit is durable. Created on first access. */
   get promise(): Promise<void> {
     return (this.#promise ??= this.#newPromise());
   }
@@ -60,29 +61,29 @@ export class Commit {
     return this.#state !== 'pending' && this.#state !== 'durable';
   }
 
-  /** How many writes wait for it, awaited or not. */
+  /** The number of writes in the commit, awaited or not. */
   get writeCount(): number {
     return this.#writeCount;
   }
 
-  /** Writes that nobody awaits. */
+  /** The number of writes that are not awaited. */
   get unawaitedCount(): number {
     return this.#writeCount - this.#awaitedCount;
   }
 
-  /** For `Write`: there is one more, or one more is awaited. */
+  /** Called by `Write` to count a new write or a newly awaited one. */
   count(what: 'write' | 'awaited'): void {
     if (what === 'write') this.#writeCount++;
     else this.#awaitedCount++;
   }
 
-  /** For those who trace it: told when it is closed, and what becomes of it. */
+  /** For tracing: notifies `follower` when the commit closes and when it succeeds or fails. */
   follow(follower: Follower): void {
     if (this.#state !== 'pending') follower.settled(this.#state === 'durable' ? undefined : this.#state);
     else (this.#followers ??= []).push(follower);
   }
 
-  /** It is closed, and on its way. */
+  /** Notifies followers that the commit has closed. */
   batchClosed(): void {
     for (const follower of this.#followers ?? []) follower.batchClosed();
   }
@@ -100,7 +101,7 @@ export class Commit {
   }
 }
 
-/** What waits for nothing. */
+/** A commit that is already durable. */
 export const DURABLE = new Commit();
 DURABLE.succeed();
 
@@ -109,13 +110,13 @@ export interface GroupCommitParts {
   readonly replica: ReplicaCore;
   readonly meter: Meter;
   readonly now: () => Now;
-  /** Carries out an action, then what follows from it. After the node's end it does nothing. */
+  /** Runs an action and then its effects. Does nothing once the node has closed or failed. */
   readonly run: (action: () => void) => void;
-  /** Called last before each commit: what it puts into the storage is part of that commit. */
+  /** Called just before each commit. Whatever it writes to the storage is part of that commit. */
   readonly committing: () => void;
-  /** As `NodeEvents.sealed`. */
+  /** See `NodeEvents.batchClosed`. */
   readonly batchClosed: (changed: readonly Path[] | null) => void;
-  /** The disk has failed: `fail` is to follow. */
+  /** Called when the disk fails. The owner must then call `fail`. */
   readonly failed: (cause: unknown) => void;
 }
 
@@ -124,17 +125,17 @@ export class GroupCommit {
   readonly #replica: ReplicaCore;
   #open = new Commit();
   #hasWrites = false;
-  /** The oldest first. */
+  /** Commits in flight, oldest first. */
   readonly #underWay: Commit[] = [];
   #isScheduled = false;
   #batchCloseWaiters: ((commit: Commit) => void)[] = [];
-  /** Who waits for `read`. */
+  /** The reject functions of pending `read` calls. */
   readonly #readers = new Set<(error: Error) => void>();
 
-  /** When the first write of the open commit was made, and what was spent in writing since. */
+  /** When the open commit got its first write, and the time spent in writes since. */
   #openedMs = 0;
   #openWritingMs = 0;
-  /** When the last commit became durable, what the disk took for it, and what its writes had taken. */
+  /** For the last commit: when it became durable, how long the disk took, and how long its writes took. */
   #durableMs = 0;
   #commitMs = Number.POSITIVE_INFINITY;
   #writingMs = Number.POSITIVE_INFINITY;
@@ -146,12 +147,12 @@ export class GroupCommit {
 
   // ---------------------------------------------------------------- the open commit
 
-  /** What the writes of now wait for. */
+  /** The commit that new writes join. */
   get open(): Commit {
     return this.#open;
   }
 
-  /** What makes durable all that can be read now. */
+  /** The commit that makes all currently readable data durable. */
   get current(): Commit {
     return this.#replica.isDirty ? this.#open : this.#lastBatchClosed;
   }
@@ -164,38 +165,39 @@ export class GroupCommit {
     return this.#replica.isDirty || this.#hasWrites || this.#batchCloseWaiters.length > 0;
   }
 
-  /** Before a write: the open commit is for somebody, even if nothing comes of it. */
+  /** Call before a write. The open commit must then run, even if the write changes nothing. */
   begin(): void {
     if (this.#hasWrites) return;
     this.#hasWrites = true;
     this.#openedMs = performance.now();
   }
 
-  /** After a write that began at `beginMs`: it may have filled the open commit. */
+  /** Call after a write that started at `beginMs`. May close the open commit early. */
   wrote(beginMs: number): void {
     const nowMs = performance.now();
     this.#openWritingMs += nowMs - beginMs;
     if (this.#underWay.length > 0) return;
-    // Putting it together has taken as long as the last commit did. A slow disk still gets few large ones.
+    // Close once the batch has been open for as long as the last commit took. A slow disk still gets few, large
+    // commits.
     const openMs = nowMs - this.#openedMs;
     if (openMs >= this.#commitMs && openMs >= BATCH_CLOSE_EARLY_MS_MIN) this.#parts.run(() => this.#closeBatch());
   }
 
-  /** Undefined when all is durable; else resolves once all that was written up to now is. */
+  /** Resolves when all earlier writes are durable. Returns undefined if they already are. */
   flush(): Promise<void> | undefined {
     if (!this.#hasWork) return this.#underWay.at(-1)?.promise;
     this.schedule();
     return this.#open.promise;
   }
 
-  /** Calls back when all that can be read is sealed, at once if it is, with the commit that makes it durable. */
+  /** Calls back as soon as no batch is open, with the commit that makes all readable data durable. */
   atBatchClose(callback: (commit: Commit) => void): void {
     if (!this.#replica.isDirty && !this.#hasWrites) return this.#parts.run(() => callback(this.#lastBatchClosed));
     this.#batchCloseWaiters.push(callback);
     this.schedule();
   }
 
-  /** What `read` gives at such a moment, once that is durable. Rejects with what `read` throws. */
+  /** Runs `read` when no batch is open, and resolves once the data it read is durable. Rejects if `read` throws. */
   read<Value>(read: () => Value): Promise<Value> {
     return new Promise((resolve, reject) => {
       this.#readers.add(reject);
@@ -212,9 +214,11 @@ export class GroupCommit {
     });
   }
 
-  // ---------------------------------------------------------------- sealing
+  // ---------------------------------------------------------------- closing a batch
 
-  /** Seals at the end of this turn, if there is anything, so that everything else that is ready by then goes along. */
+  /**
+   * If there is work, closes the batch at the end of this turn, so that it includes everything that is ready by then.
+   */
   schedule(): void {
     if (this.#isScheduled || !this.#isDue) return;
     this.#isScheduled = true;
@@ -229,15 +233,15 @@ export class GroupCommit {
   }
 
   /**
-   * Two under way keep main thread and disk busy at once, and make every commit half as large. Where most of a commit is
-   * waiting for a sync, one at a time is faster.
+   * Two commits in flight keep both the main thread and the disk busy, but halve the size of each commit. If most of a
+   * commit's time is spent waiting for fsync, one at a time is faster.
    */
   get #underWayMax(): number {
     const isSlowDisk = this.#commitMs >= BATCH_CLOSE_EARLY_MS_MIN && this.#commitMs > SLOW_DISK_RATIO * this.#writingMs;
     return isSlowDisk ? 1 : COMMITS_MAX;
   }
 
-  /** Hands the open commit to the disk, and opens the next one. */
+  /** Submits the open commit to the disk and opens the next one. */
   #closeBatch(): void {
     const { storage, now, committing, batchClosed, failed } = this.#parts;
     const commit = this.#open;
@@ -265,24 +269,24 @@ export class GroupCommit {
     meter.commits.observe((nowMs - batchClosedMs) / 1_000);
     if (writeCount > 0) meter.durable.observe((nowMs - openedMs) / 1_000, writeCount);
     this.#writingMs = writingMs;
-    // Of two that were under way at once, the second begins when the first has ended.
+    // With two commits in flight, the second starts when the first ends.
     this.#commitMs = nowMs - Math.max(batchClosedMs, this.#durableMs);
     this.#durableMs = nowMs;
   }
 
-  // ---------------------------------------------------------------- what becomes of them
+  // ---------------------------------------------------------------- outcomes
 
   #durable(commit: Commit, batch: number | undefined): void {
     if (commit.hasFailed) return;
     this.#underWay.shift();
-    // Peers first: what they are told need not wait until those who wrote have gone on.
+    // Notify peers first, so that messages do not wait for the writers' continuations.
     this.#parts.run(() => {
       if (batch !== undefined) this.#replica.durable(batch, this.#parts.now());
     });
     commit.succeed();
   }
 
-  /** All that is not durable is lost. Returns how many writes of it nobody awaits. */
+  /** Fails every commit that is not durable. Returns how many of the lost writes were not awaited. */
   fail(error: HearsayError): number {
     let unawaitedCount = 0;
     for (const commit of [...this.#underWay.splice(0), this.#open]) {
@@ -294,7 +298,7 @@ export class GroupCommit {
     return unawaitedCount;
   }
 
-  /** Nothing will be read any more. */
+  /** Rejects all pending `read` calls. */
   rejectReaders(error: HearsayError): void {
     for (const reject of this.#readers) reject(error);
     this.#readers.clear();

@@ -1,6 +1,9 @@
-/** The log as it is handed in: four methods, as those of pino. Error: a developer should look; info: a change of state. */
+/**
+ * The logger interface: four methods, compatible with pino. `error` needs a developer's attention; `info` is a change
+ * of state.
+ */
 
-/** `message` is constant text; what varies is in `fields`. */
+/** `message` is constant text. Variable data goes in `fields`. */
 export type Log = (fields: Readonly<Record<string, unknown>>, message: string) => void;
 
 export interface Logger {
@@ -10,5 +13,5 @@ export interface Logger {
   readonly error: Log;
 }
 
-/** Says nothing: the default of an embedded store. */
+/** Discards all messages. The default for an embedded store. */
 export const silent: Logger = { debug() {}, info() {}, warn() {}, error() {} };

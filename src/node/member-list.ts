@@ -1,36 +1,40 @@
 /**
- * The member list as the mesh sees it: who is new in it, who was given up for a while, and whose turn is next.
+ * The mesh's view of the member list: which members are new, which are given up for a while, and which to try next.
  *
- * A member that is broken, or lies, is believed like any other, and may announce thousands that never were. Of a list that long
- * nobody dials everybody; who is there is found by trying some after others, newcomers first, and nobody is forgotten.
+ * A faulty or malicious member is trusted like any other and can announce thousands of nodes that do not exist.
+ * Dialling all of them is impractical. The mesh finds the real ones by trying a few at a time, new entries first, and
+ * never forgets an entry.
  *
- * A node is given up only in a cluster that is too large for a full mesh, where others can be chosen in its place. In a small
- * one everybody is wanted, for ever.
+ * Nodes are given up only if the cluster is too large for a full mesh, so that others can take their place. In a small
+ * cluster every member is always wanted.
  */
 import { FULL_MESH_MAX } from './neighbours.ts';
 
-/** A node, and what it calls its addresses. */
+/** A node and its advertised addresses. */
 export interface KnownNode {
   readonly node: string;
-  /** As the node names them itself, such as `http://192.168.1.7:7717`. What is no address is passed over, and counted. */
+  /** As advertised by the node, such as `http://192.168.1.7:7717`. Invalid addresses are skipped and counted. */
   readonly addresses: readonly string[];
 }
 
-/** Shorter: more dialling for nothing, where many have failed. Longer: one that was away at first is met later, unless it comes by itself. */
+/**
+ * Shorter wastes dials when many nodes have failed. Longer delays reaching a node that was offline at first, unless it
+ * dials in.
+ */
 export const GIVEN_UP_MS = 10 * 60_000;
 
 export class MemberList {
   #members: ReadonlyMap<string, KnownNode> = new Map();
-  /** And until when. */
+  /** The nodes that are given up, and until when. */
   readonly #givenUp = new Map<string, number>();
-  /** Goes on from where it stopped. */
+  /** The position of `next` in the list. */
   #turns: Iterator<KnownNode> = [].values();
 
   get size(): number {
     return this.#members.size;
   }
 
-  /** Somebody was given up: the list names nodes that are not there. */
+  /** True if any node is given up, which suggests that the list contains bogus nodes. */
   get isDoubted(): boolean {
     return this.#givenUp.size > 0;
   }
@@ -39,7 +43,7 @@ export class MemberList {
     return this.#members.get(node);
   }
 
-  /** Replaces the list; those that were not in the one before, and those that were. */
+  /** Replaces the list. Returns the members that are new and those that were already listed. */
   set(members: readonly KnownNode[]): { news: KnownNode[]; others: KnownNode[] } {
     const before = this.#members;
     this.#members = new Map(members.map((member) => [member.node, member]));
@@ -52,7 +56,7 @@ export class MemberList {
     };
   }
 
-  /** The next one in the list; undefined at its end, after which it begins again. */
+  /** Returns the next member. At the end of the list, returns undefined once and starts over. */
   next(): KnownNode | undefined {
     const { done, value } = this.#turns.next();
     if (done !== true) return value;
@@ -60,7 +64,7 @@ export class MemberList {
     return undefined;
   }
 
-  /** False in a small cluster, where nobody is. */
+  /** Returns false in a small cluster, where no node is given up. */
   giveUp(node: string, nowMs: number): boolean {
     if (this.#members.size < FULL_MESH_MAX) return false;
     this.#givenUp.set(node, nowMs + GIVEN_UP_MS);
@@ -72,7 +76,7 @@ export class MemberList {
     return this.#givenUp.has(node);
   }
 
-  /** It was heard of after all. */
+  /** Makes the node eligible again after a sign of life. */
   forgive(node: string): void {
     this.#givenUp.delete(node);
   }

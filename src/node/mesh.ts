@@ -1,23 +1,24 @@
 /**
- * The mesh: keeps this node connected with every node it should be connected with.
+ * The mesh keeps this node connected to every node that it should be connected to.
  *
- *     people: join ─────────────────┐
+ *     the user: join ───────────────┐
  *     the member list: setMembers ──┼─▶ targets.ts ─▶ choice.ts ──wanted, and not linked──▶ dialler.ts ──▶ link
  *     the LAN: sighted ─────────────┘
  *
- * Each connection, dialled here or accepted, gets a `MeshLink`, on which whoever reads the hello says which node it is.
+ * Each dialled or accepted connection gets a `MeshLink`. The code that reads the hello uses it to report the peer's id.
  *
- * One connection per pair: the lesser node id dials at once, the greater only when there is no link after `graceMs`, since
- * the lesser may have no way to it (it is behind a NAT, or has not heard of it). If they dial each other all the same, the
- * replica closes one of the two links. A leaf dials always, and is never dialled.
+ * Each pair of nodes has one connection. The node with the lower id dials immediately. The other dials only if there is
+ * no link after `graceMs`, because it may be behind a NAT or unknown to the first. If both dial, the replica closes one
+ * of the two links. A leaf always dials and is never dialled.
  *
- * A peer that is *suspected* may sit behind a dead connection that nobody has noticed: it is dialled beside its old link.
+ * A *suspected* peer may be behind a dead connection that has not been detected, so it is redialled while its old link
+ * stays open.
  *
- * Always true: however much news there is, it makes rounds begin at most once a `KICK_PAUSE_MS`. Nothing that is told here closes
- * a link: announcements can be forged.
+ * Invariants: however many notifications arrive, they start a target's dial round at most once per `KICK_PAUSE_MS`. No
+ * notification closes a link, because announcements can be forged.
  *
- * Weakness: addresses are tried one after the other, so a node with many addresses that swallow packets is reached late:
- * up to `dialTimeoutMs` for each of them. The one that worked last is the first for that reason.
+ * Limitation: addresses are tried one at a time, so each address that drops packets costs up to `dialTimeoutMs`. For
+ * that reason the address that worked last is tried first.
  */
 import { HearsayError } from '../../crdts/error.ts';
 import { Choice } from './choice.ts';
@@ -33,38 +34,43 @@ import { Targets, TARGETS_MAX } from './targets.ts';
 import { RateLimit } from './rate-limit.ts';
 
 /**
- * Announcements of nodes without a link that are acted on: so many at once, and so many a second for long. Anybody on the
- * LAN can make up nodes and addresses; more: more dialling for nothing, fewer: a large cluster that powers up waits for
- * the next announcements.
+ * The rate limit for announcements from nodes without a link: burst size and sustained rate. Anyone on the LAN can
+ * invent nodes and addresses. A higher limit wastes dials; a lower one makes a large cluster that is starting up wait
+ * for the next announcements.
  */
 const SIGHTINGS_BURST = 128;
 const SIGHTINGS_PER_SECOND = 16;
 
-/** Addresses of an announcement, for the same reason. */
+/** Addresses used per announcement, limited for the same reason. */
 const SIGHTING_ADDRESSES_MAX = 8;
 
 export interface MeshOptions {
-  /** The node id of now; it can change when a copy of the store is found running. */
+  /** Returns the current node id. It changes if a copy of the store is found running. */
   readonly self: () => string;
   readonly role: 'member' | 'leaf';
   readonly dial: DialOnce;
-  /** Each connection that was dialled; its receiver sets the callbacks at once, as `Connection` says, and uses `link`. */
+  /**
+   * Receives each dialled connection. It must set the callbacks immediately (see `Connection`) and report to `link`.
+   */
   readonly accept: (connection: Connection, link: MeshLink) => void;
-  /** All addresses of a node that is known, if there are any, were tried once more, and none led to it. */
+  /** Called when a dial round has tried all addresses of a known node, if it has any, without reaching it. */
   readonly dialFailed?: ((node: string) => void) | undefined;
-  /** Each attempt that failed; for logs. */
+  /** Called for each failed attempt, for logging. */
   readonly attemptFailed?: ((attempt: { node: string | null; url: string; reason: string }) => void) | undefined;
-  /** A node refuses this one, and will until people change something. Once for each target, until it was linked. */
+  /**
+   * Called when a node refuses this one for a reason that an operator must fix. Called once per target until it is
+   * linked.
+   */
   readonly refused?: ((refusal: Refusal) => void) | undefined;
-  /** The longest pause, `REDIAL_CAP_MS.lan` or `.wan`. */
+  /** The longest redial delay: `REDIAL_CAP_MS.lan` or `.wan`. */
   readonly redialCapMs: number;
-  /** For one attempt, until the connection stands. 3,000 is plenty on a LAN, 10,000 elsewhere. */
+  /** The time allowed to establish one connection. 3,000 is ample on a LAN, and 10,000 elsewhere. */
   readonly dialTimeoutMs: number;
-  /** How long a dial stays open after `dialTimeoutMs`, in case the line is slow. Default 0. */
+  /** How long a dial stays open after `dialTimeoutMs`, in case the link is slow. Default: 0. */
   readonly lateDialMs?: number | undefined;
-  /** How long the greater node id waits for the lesser one to dial. Default 2,000. */
+  /** How long the node with the higher id waits for the other to dial. Default: 2,000. */
   readonly graceMs?: number | undefined;
-  /** The addresses to dial for what a source says; throws when there are none. Default `syncUrls`. */
+  /** Expands an address into the URLs to dial, and throws if it is invalid. Default: `syncUrls`. */
   readonly urlsOf?: ((text: string) => readonly string[]) | undefined;
   /** 0 <= random() < 1. Default `Math.random`. */
   readonly random?: (() => number) | undefined;
@@ -74,40 +80,40 @@ export interface MeshOptions {
 export interface Refusal {
   readonly node: string | null;
   readonly addresses: readonly string[];
-  /** Of docs/internals/PROTOCOL.md. */
+  /** A code from docs/internals/PROTOCOL.md. */
   readonly code: string;
   readonly reason: string;
 }
 
-/** What the mesh is to be told of one connection. */
+/** Reports the events of one connection to the mesh. */
 export interface MeshLink {
-  /** Who had the address that was dialled; undefined if nobody is known to, and for a connection that was accepted. */
+  /** The nodes known to have the dialled address. Undefined if there are none or the connection was accepted. */
   readonly expected?: Expected | undefined;
-  /** The hello is here, and says so. Once; later calls are passed over. */
+  /** Reports the node id from the hello. Later calls are ignored. */
   identified(node: string): void;
-  /** The connection has ended. Only for those who set its `onClose` again, later; otherwise the mesh sees it. Idempotent. */
+  /** Reports that the connection ended. Needed only if the caller later replaces its `onClose`. Idempotent. */
   ended(code: string, reason: string): void;
 }
 
 export interface MeshStatus {
   readonly targets: readonly TargetStatus[];
-  /** Attempts under way. */
+  /** The number of dial attempts in progress. */
   readonly dialling: number;
-  /** Nodes passed over because there were `TARGETS_MAX`, and addresses that are none, since the start. */
+  /** Since the start: nodes skipped because `TARGETS_MAX` was reached, and invalid addresses. */
   readonly refusedTargets: number;
   readonly refusedAddresses: number;
-  /** Announcements passed over in a flood of them. */
+  /** Announcements dropped by the rate limit. */
   readonly refusedSightings: number;
 }
 
 interface Link extends MeshLink {
   node: string | null;
-  /** The attempt that made it, until it is over. */
+  /** The attempt that opened the link, or null once that attempt has ended. */
   attempt: Attempt | null;
   isOver: boolean;
 }
 
-/** A URL to join: the addresses that it may stand for, and whom it leads to. */
+/** A join URL: the addresses that it expands to, and its target. */
 interface Join {
   readonly urls: readonly string[];
   target: Target;
@@ -121,7 +127,7 @@ export class Mesh {
   readonly #urlsOf: (text: string) => readonly string[];
   readonly #targets: Targets;
   readonly #choice: Choice;
-  /** By each of their addresses. */
+  /** Keyed by each of their addresses. */
   readonly #joins = new Map<string, Join>();
   readonly #links = new Map<string, Set<Link>>();
   readonly #dialler: Dialler;
@@ -142,7 +148,7 @@ export class Mesh {
       timers: this.#timers,
       isLinked: (target) => this.#isLinked(target),
       news: (target) => this.#kick(target),
-      dropped: (target) => this.#dialler.drop(target, 'nobody names this node any more'),
+      dropped: (target) => this.#dialler.drop(target, 'this node is not listed any more'),
     });
     this.#choice = new Choice({
       self: options.self,
@@ -169,15 +175,18 @@ export class Mesh {
     });
   }
 
-  // ---------------------------------------------------------------- whom to connect with
+  // ---------------------------------------------------------------- targets
 
-  /** Keeps a connection with whoever answers at `url`, for ever. Throws what `urlsOf` throws: `InvalidUrl`. Idempotent. */
+  /**
+   * Stays connected to whichever node answers at `url`. Throws `InvalidUrl` (from `urlsOf`), `TooManyPeers`.
+   * Idempotent.
+   */
   join(url: string): void {
     const urls = this.#urlsOf(url).filter((each) => !this.#joins.has(each));
     if (this.#isStopped || urls.length === 0) return;
     const target = this.#targets.add(null);
     if (target === undefined) {
-      const text = `${TARGETS_MAX} nodes are kept connected already: ${url} cannot be joined too`;
+      const text = `Cannot join ${url}. The limit of ${TARGETS_MAX} peers is reached.`;
       throw new HearsayError('TooManyPeers', text, { url, limit: TARGETS_MAX });
     }
     target.book.set('join', urls);
@@ -186,14 +195,15 @@ export class Mesh {
     this.#evaluate(target);
   }
 
-  /** The other members that a connection is wanted with, those that are down included, those that are removed not. Replaces what was said before. */
+  /** Replaces the list of other members to connect to. It includes members that are down, but not removed ones. */
   setMembers(members: readonly KnownNode[]): void {
     if (!this.#isStopped) this.#choice.setMembers(members);
   }
 
   /**
-   * A node of this cluster has announced itself, one that is not removed: without a link it is dialled at once, at the
-   * addresses it names too. In a flood of announcements some are passed over, and counted: they come again.
+   * Handles an announcement from a node of this cluster that is not removed. If there is no link, the node is dialled
+   * immediately, also at the announced addresses. Announcements above the rate limit are counted and dropped; they will
+   * be repeated.
    */
   sighted({ node, addresses }: KnownNode): void {
     if (this.#isStopped) return;
@@ -205,7 +215,7 @@ export class Mesh {
     this.#kick(target);
   }
 
-  /** It has said goodbye, or was not heard for long. What else is known of it stays, and its links do. */
+  /** Forgets a node's announcement after a goodbye or a long silence. Its other addresses and its links remain. */
   unsighted(node: string): void {
     const target = this.#targets.of(node);
     if (target === undefined || this.#isStopped) return;
@@ -213,20 +223,23 @@ export class Mesh {
     this.#choice.choose();
   }
 
-  /** This node's own addresses, which are never dialled. Replaces what was said before; those found out by dialling stay. */
+  /** Replaces this node's own addresses, which are never dialled. Own addresses discovered by dialling are kept. */
   setOwnAddresses(urls: readonly string[]): void {
     this.#targets.setOwn(urls);
   }
 
-  // ---------------------------------------------------------------- news
+  // ---------------------------------------------------------------- notifications
 
-  /** Something was heard of the node: dial now, if there is no link. */
+  /** Reports a sign of life from the node, and dials it now if there is no link. */
   kick(node: string): void {
     const target = this.#targets.of(node);
     if (target !== undefined) this.#kick(target);
   }
 
-  /** This machine has woken up, or its addresses have changed: dial everybody who is missing now, old conclusions about addresses set aside. */
+  /**
+   * Dials every missing node now and forgets which addresses were wrong. Call it after the machine wakes up or its
+   * addresses change.
+   */
   kickAll(): void {
     this.#targets.own.forgetFound();
     this.#choice.forgiveAll();
@@ -236,7 +249,10 @@ export class Mesh {
     }
   }
 
-  /** The failure detector's verdict. A suspected node is dialled beside its links until it answers on a new one. */
+  /**
+   * Reports the failure detector's view. A suspected node is redialled, with its links kept open, until it answers on a
+   * new one.
+   */
   setSuspected(node: string, isSuspected: boolean): void {
     const target = this.#targets.of(node);
     if (target === undefined || target.isSuspected === isSuspected) return;
@@ -245,8 +261,8 @@ export class Mesh {
   }
 
   /**
-   * A connection that was not dialled here: accepted at a port, or a stream of hyperswarm. Call it once the callbacks of
-   * `connection` are set: it adds to `onClose`.
+   * Registers a connection that was accepted at a port or came from hyperswarm. Call it after setting the callbacks of
+   * `connection`, because it wraps `onClose`.
    */
   accepted(connection: Connection): MeshLink {
     const link = this.#newLink(null);
@@ -254,7 +270,7 @@ export class Mesh {
     return link;
   }
 
-  /** Dials no more, and lets nothing wait. Links stay. Idempotent. */
+  /** Stops dialling and cancels all timers. Existing links stay open. Idempotent. */
   stop(): void {
     this.#isStopped = true;
     this.#choice.stop();
@@ -264,8 +280,8 @@ export class Mesh {
   }
 
   /**
-   * How many are missing: nodes that a connection is wanted with, and one more while there is no link at all. Doubtful members
-   * count as one: they come and go.
+   * The number of wanted nodes without a link, plus one while there is no link at all. All doubtful members together
+   * count as one, because they rotate.
    */
   get missingCount(): number {
     if (this.#isStopped) return 0;
@@ -297,14 +313,14 @@ export class Mesh {
     return this.#isLinked(target) ? target.isSuspected : target.isWanted;
   }
 
-  /** Acts on what has changed about a target: begins to dial, or stops. */
+  /** Starts or stops dialling a target after it has changed. */
   #evaluate(target: Target): void {
     if (this.#isStopped) return;
     if (!this.#isDue(target)) return this.#dialler.rest(target);
     if (target.phase.type === 'idle' && !target.book.isEmpty) this.#dialler.wait(target, this.#soonest(target));
   }
 
-  /** When a kick lets it dial: the greater node id leaves the first chance to the lesser. */
+  /** The earliest time to dial. The node with the higher id lets the other one dial first. */
   #soonest(target: Target): number {
     const nowMs = this.#timers.now();
     const graceMs = this.#isFirst(target) ? 0 : this.#graceMs;
@@ -318,7 +334,7 @@ export class Mesh {
   #kick(target: Target): void {
     const { phase } = target;
     if (phase.type === 'idle') return this.#evaluate(target);
-    // It may be one of those that have more attempts than others now.
+    // The target may have stopped being doubtful, which gives it access to more dial slots.
     if (phase.type === 'queued') return this.#dialler.pump();
     if (phase.type !== 'waiting') return;
     const atMs = Math.min(phase.atMs, this.#soonest(target));
@@ -328,7 +344,7 @@ export class Mesh {
   // ---------------------------------------------------------------- attempts
 
   #exhausted(target: Target): void {
-    target.lastError = 'no address is known that is not another node or this one itself';
+    target.lastError = 'no known address, except those of this node or other nodes';
     this.#roundFailed(target);
   }
 
@@ -344,7 +360,7 @@ export class Mesh {
     for (const target of targets) this.#tryNext(target, reason, code);
   }
 
-  /** An address did not lead to the target: on to the next one, or, after the last, the pause. */
+  /** After an address fails, tries the next one. After the last one, backs off. */
   #tryNext(target: Target, reason: string, code?: string): void {
     if (!this.#targets.has(target)) return;
     this.#noteError(target, reason, code);
@@ -353,12 +369,12 @@ export class Mesh {
     this.#roundFailed(target, code);
   }
 
-  /** No address has led to the target. There need not be any: an app that does not listen has to come by itself. */
+  /** No address reached the target. It may have none: an app that does not listen must dial in. */
   #roundFailed(target: Target, code?: string): void {
-    // Dialled again before others are told: they may tell something in return.
+    // Schedule the redial before running callbacks, which may call back into the mesh.
     this.#pause(target, code);
     if (this.#options.role === 'leaf') this.#choice.choose();
-    // A peer that knows of another link between the two has answered.
+    // `Duplicate` means that the peer answered and knows of another link between the two nodes.
     if (target.node !== null && code !== 'Duplicate') this.#options.dialFailed?.(target.node);
     this.#choice.failed(target);
   }
@@ -410,7 +426,7 @@ export class Mesh {
 
   #identified(link: Link, node: string): void {
     if (link.isOver || link.node !== null || this.#isStopped) return;
-    // The replica closes it, with the code by which the address is known for this node's own.
+    // The replica closes this link with `SelfConnection`, which marks the address as this node's own.
     if (node === this.#options.self()) return;
     link.node = node;
     const links = this.#links.get(node);
@@ -431,7 +447,7 @@ export class Mesh {
     this.#evaluate(target);
   }
 
-  /** An attempt has led to `node`, which may be another than those it was for. */
+  /** An attempt reached `node`, which may not be one of the nodes it was for. */
   #reached(attempt: Attempt, node: string): void {
     const { targets, url } = attempt;
     this.#dialler.over(attempt);
@@ -440,7 +456,7 @@ export class Mesh {
     this.#targets.of(node)?.book.worked(url);
     for (const target of targets) {
       if (target.node === null || target.node === node) continue;
-      const reason = `another node answers there: ${node}`;
+      const reason = `a different node answered: ${node}`;
       target.book.wrong(url, this.#timers.now());
       this.#options.attemptFailed?.({ node: target.node, url, reason });
       this.#tryNext(target, reason);
@@ -448,11 +464,11 @@ export class Mesh {
     this.#dialler.pump();
   }
 
-  /** Who answers at a URL to join has turned out to be `node`. */
+  /** Assigns a join URL to `node`, which answered at it. */
   #moveJoin(join: Join, node: string): void {
     const { urls, target: from } = join;
     const rest = from.book.list('join').filter((each) => !urls.includes(each));
-    // First, for then there is room for another.
+    // Withdraw first, to free a slot.
     if (rest.length === 0) this.#targets.withdraw(from, 'join');
     else from.book.set('join', rest);
     const to = this.#targets.of(node) ?? this.#targets.add(node);
@@ -476,7 +492,7 @@ export class Mesh {
     this.#links.delete(node);
     const target = this.#targets.of(node);
     if (target === undefined || this.#isStopped) return;
-    // Whoever refuses may have introduced itself first; a link that ends otherwise has worked.
+    // A peer may identify itself and then refuse. A link that ended for any other reason had worked.
     if (!isRefusal(code)) target.refusal = null;
     this.#noteError(target, `${code}: ${reason}`, code);
     if (this.#options.role === 'leaf') this.#choice.choose();

@@ -1,45 +1,51 @@
 /**
- * Whom a node keeps a connection with: with everybody while the cluster is small, else with a stable random part of it.
+ * Chooses a node's neighbours: all members in a small cluster, and a stable random subset in a large one.
  *
- * A full mesh of n members has n² / 2 connections, each with its heartbeats and its share of every write; at 50 members
- * that is 49 connections a node, and as many more for twice the members would be paid by all. Streams are correct in any
- * connected graph, so beyond that each node chooses `CHOSEN_COUNT` others:
+ * A full mesh of n members has n² / 2 connections, each of which carries heartbeats and writes. With 50 members every
+ * node has 49 connections, and that doubles with the cluster. Sync is correct in any connected graph, so above that
+ * size each node chooses `CHOSEN_COUNT` others:
  *
- * - the two that follow it in the circle of node ids. With all members up this alone connects everybody.
- * - the rest by the hash of the pair, the least first: chosen at random, and always the same ones, on every run. A random
- *   graph of this degree stays connected with half of its nodes gone.
+ * - The next two in the ring of node ids. If all members are up, this alone connects the cluster.
+ * - The rest by the hash of the pair, lowest first. This choice is random but the same in every run. A random graph of
+ *   this degree stays connected after losing half its nodes.
  *
- * One side's choice is enough for a connection, so a node has from 24 to about 48 of them.
+ * A connection exists if either side chooses it, so a node has between 24 and about 48.
  *
- * A leaf needs no more than a few members: three, those that answer first of all. For members the choice does not depend
- * on who answers: if it did, each failure would set connections moving all over the cluster.
+ * A leaf needs only three members, and prefers those that respond. A member's choice ignores which nodes respond;
+ * otherwise every failure would reshuffle connections across the cluster.
  */
 
-/** Members of a full mesh, this one included. More: all connections grow with the square of it. */
+/** The largest full mesh, including this node. The total number of connections grows with its square. */
 export const FULL_MESH_MAX = 50;
 
-/** Others that a member chooses in a larger cluster. Fewer: more hops for a write, and islands when many are gone. */
+/**
+ * The number of neighbours that a member chooses in a larger cluster. Fewer mean more hops per write, and partitions if
+ * many nodes fail.
+ */
 export const CHOSEN_COUNT = 24;
 
-/** Of these, the ones that follow in the circle of ids: two, so that one that is down cuts nobody off. */
+/** How many of them are successors in the ring of ids. With two, a single failed node cannot disconnect the ring. */
 const RING_COUNT = 2;
 
-/** Members that a leaf stays connected with: one that goes down costs it nothing, and more would each send it the same. */
+/** The number of members that a leaf connects to. Losing one costs nothing, and more would only send duplicate data. */
 export const LEAF_LINK_COUNT = 3;
 
-/** What there is to know about another node for choosing it. */
+/** The facts about another node that the choice depends on. */
 export interface Candidate {
   readonly node: string;
-  /** As `pairRank` gives it. */
+  /** The result of `pairRank`. */
   readonly rank: number;
   readonly isLinked: boolean;
-  /** There was a link with it in this run. Default: no. */
+  /** True if there has been a link with it in this run. Default: false. */
   readonly isMet?: boolean | undefined;
-  /** Rounds of dialling in a row that failed. */
+  /** Consecutive failed dial rounds. */
   readonly failures: number;
 }
 
-/** A number from 0 to 1 that looks random, the same for both nodes of a pair. FNV-1a with the last steps of MurmurHash3. */
+/**
+ * Returns a pseudo-random number from 0 to 1 that is the same for both nodes of a pair. FNV-1a with the MurmurHash3
+ * finaliser.
+ */
 export function pairRank(one: string, other: string): number {
   const pair = one < other ? `${one} ${other}` : `${other} ${one}`;
   let hash = 0x811c9dc5;
@@ -49,13 +55,13 @@ export function pairRank(one: string, other: string): number {
   return ((hash ^ (hash >>> 16)) >>> 0) / 2 ** 32;
 }
 
-/** Those of `others` (each node once, without `self`) that a member keeps connected. */
+/** Returns the nodes that a member connects to. `others` must not contain duplicates or `self`. */
 export function neighboursOf(self: string, others: readonly Candidate[]): ReadonlySet<string> {
   if (others.length < FULL_MESH_MAX) return new Set(others.map(({ node }) => node));
   const circle = others.map(({ node }) => node).sort();
   const next = circle.findIndex((node) => node > self);
   const chosen = new Set<string>();
-  // -1: this is the last one, and the circle goes on at its beginning.
+  // `next` is -1 if this node has the highest id. The ring then wraps around.
   for (let i = 0; i < RING_COUNT; i++) chosen.add(circle[(Math.max(next, 0) + i) % circle.length] as string);
   for (const { node } of others.toSorted((one, other) => one.rank - other.rank)) {
     if (chosen.size >= CHOSEN_COUNT) break;
@@ -65,8 +71,9 @@ export function neighboursOf(self: string, others: readonly Candidate[]): Readon
 }
 
 /**
- * Those of `others` that a leaf keeps connected: those it has, then those that failed least, first who was there
- * before, then by rank. Failures count in pairs, so that one lost attempt does not make it move on; and all have their turn, also when all have failed.
+ * Returns the nodes that a leaf connects to. It prefers linked nodes, then those with the fewest failures, then those
+ * it has met before, then the lowest rank. Failures count in pairs, so that one failed attempt does not change the
+ * choice. Every node gets a turn, even after all have failed.
  */
 export function neighboursOfLeaf(others: readonly Candidate[]): ReadonlySet<string> {
   const grade = ({ isLinked, failures }: Candidate): number => (isLinked ? -1 : Math.floor(failures / 2));

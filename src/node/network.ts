@@ -1,4 +1,4 @@
-/** What keeps a store connected: peers.ts for a process of Node, the browser build for a page. */
+/** The interface that keeps a store connected. peers.ts implements it for Node, and the browser build for web pages. */
 import type { Sighting } from '../discovery/contract.ts';
 import type { MeshStatus } from './mesh.ts';
 import type { DiscoveryStatus } from '../discovery/contract.ts';
@@ -6,18 +6,18 @@ import type { Node } from './node.ts';
 import type { Config } from './options.ts';
 
 export interface PeersStatus extends MeshStatus {
-  /** Handshakes that came to nothing, by why; null without a key. */
+  /** Failed authentication handshakes, by reason. Null without a cluster key. */
   readonly refusedProofs: Readonly<Record<string, number>> | null;
-  /** null when it does not look around on the LAN. */
+  /** Null if LAN discovery is off. */
   readonly discovery: DiscoveryStatus | null;
-  /** Connections through hyperswarm; null without it. */
+  /** The number of hyperswarm connections. Null if hyperswarm is off. */
   readonly swarmConnections: number | null;
 }
 
 export interface NetworkOptions {
   readonly config: Config;
   readonly node: Node;
-  /** A node of another cluster was heard on the LAN. */
+  /** Called when a node of another cluster is seen on the LAN. */
   readonly stranger: (sighting: Sighting) => void;
 }
 
@@ -28,19 +28,21 @@ export interface Listening {
 }
 
 export interface Network {
-  /** Begins to dial: the members, and whom `join` names. Throws `InvalidUrl`, `TooManyPeers`. */
+  /** Starts dialling the members and the `join` URLs. Throws `InvalidUrl`, `TooManyPeers`. */
   start(): void;
-  /** Keeps this node connected with whoever is at `url`. Throws `InvalidUrl`, `TooManyPeers`. */
+  /** Stays connected to whichever node answers at `url`. Throws `InvalidUrl`, `TooManyPeers`. */
   join(url: string): void;
-  /** The table of members has changed. */
+  /** Call when the membership table changes. */
   membersChanged(): void;
-  /** The failure detector has changed its mind. */
+  /** Call when a peer's liveness state changes. */
   suspected(peer: string, isSuspected: boolean): void;
-  /** This node takes connections: it is announced, to members and on the LAN. Throws `DependencyMissing`. */
+  /**
+   * Call once the node is listening. Advertises its addresses to members and on the LAN. Throws `DependencyMissing`.
+   */
   listening(listening: Listening): Promise<void>;
-  /** Meets peers through hyperswarm too. Throws `DependencyMissing`. */
+  /** Also finds peers through hyperswarm. Throws `DependencyMissing`. */
   joinSwarm(): Promise<void>;
   status(): PeersStatus;
-  /** Dials no more, and takes back what was announced. Links stay. Idempotent. */
+  /** Stops dialling and withdraws announcements. Existing links stay open. Idempotent. */
   stop(): Promise<void>;
 }

@@ -1,15 +1,16 @@
 /**
- * The node: a replica with a real disk, real connections and real time around it. (The simulator is the other one.)
+ * The node runs a replica against a real disk, real connections and real time. (The simulator is the replica's other
+ * driver.)
  *
  *     write ─▶ replica.write ─┐
- *     message ─▶ .receive ────┼─▶ dirty ─▶ group commit (group-commit.ts) ─▶ durable ─▶ messages go, writes resolve
+ *     message ─▶ .receive ────┼─▶ dirty ─▶ group commit (group-commit.ts) ─▶ durable ─▶ send messages, resolve writes
  *     time ─▶ .tick ──────────┘
  *
- * When a commit fails, this node is over: what it holds in memory is ahead of the disk. Every pending write fails, all
- * links are closed (no peer has heard of what was lost, since nothing is told before it is durable), writes are refused,
- * and reads show what the disk has. Opening the store again begins from there.
+ * If a commit fails, the node fails permanently, because its memory is ahead of the disk. Pending writes fail, all
+ * links close, new writes are refused, and reads return what is on disk. No peer has seen the lost writes, because only
+ * durable data is sent. Reopening the store resumes from the state on disk.
  *
- * Always true: the replica's effects are carried out in their order; the state never goes back: open, closing, failed, closed.
+ * Invariants: the replica's effects run in order. The state only moves forward: open, closing, failed, closed.
  */
 import type { Effect, LinkId, Now, PeerState, PresenceWord } from '../protocol/terms.ts';
 import type { Dot } from '../../crdts/dot.ts';
@@ -41,17 +42,23 @@ import type { ReplicaCore, ReplicaMeasures, ReplicaStatus } from '../replica/con
 import type { Removals } from '../replica/removals.ts';
 
 export interface NodeEvents {
-  /** A batch was sealed, and these paths have changed in it; null: too many to note. The clock contains it, and nothing later. */
+  /**
+   * A batch has closed. `changed` lists its paths, or is null if there were too many. The clock contains this batch and
+   * nothing later.
+   */
   readonly batchClosed: (changed: readonly Path[] | null) => void;
-  /** Something was sent, received or made durable; at most once in a turn of the event loop. */
+  /** Something was sent, received or made durable. Called at most once per turn of the event loop. */
   readonly moved: () => void;
-  /** The table of members has changed. */
+  /** The membership table has changed. */
   readonly members?: (() => void) | undefined;
-  /** The failure detector has changed its mind about a member. */
+  /** A member's liveness state has changed. */
   readonly livenessState?: ((node: string, state: PeerState) => void) | undefined;
-  /** Somebody elsewhere says something of himself. */
+  /** A presence update has arrived from a peer. */
   readonly presence?: ((word: PresenceWord) => void) | undefined;
-  /** The storage has failed, or the replica has; once. `lostCount` writes were pending and nobody awaits them. */
+  /**
+   * The storage or the replica has failed. Called once. `lostCount` is the number of pending writes that were not
+   * awaited.
+   */
   readonly failed: (error: HearsayError, lostCount: number) => void;
 }
 
@@ -62,17 +69,17 @@ export interface NodeOptions {
   readonly replica: NodeReplica;
   readonly logger: Logger;
   readonly events: NodeEvents;
-  /** Absent: nothing is traced. */
+  /** Absent if tracing is off. */
   readonly spans?: Spans | null | undefined;
 }
 
 export interface ConnectOptions {
   readonly isDialer: boolean;
-  /** What a handshake has proven of the other end; the hello has to say the same. Absent: nothing. */
+  /** The peer's authenticated identity, if any. The hello must match it. */
   readonly proven?: Proven | undefined;
-  /** Of an address that was dialled: who had it. Absent: anybody may answer. */
+  /** The nodes known to have the dialled address. If absent, any node may answer. */
   readonly expected?: Expected | undefined;
-  /** Told who is at the other end, once its hello was accepted. */
+  /** Receives the peer's node id once its hello is accepted. */
   readonly identified?: ((node: string) => void) | undefined;
 }
 
@@ -80,15 +87,15 @@ export type NodeState = 'open' | 'failed' | 'closing' | 'closed';
 
 export const now = (): Now => ({ monoMs: performance.now(), wallMs: Date.now() });
 
-/** The longest delay that timers take; longer ones fire at once. */
+/** The longest delay that timers support. A longer one fires immediately. */
 const TIMER_MS_MAX = 2 ** 31 - 1;
 
 export class Node {
-  /** What it has counted so far. */
+  /** The node's counters and histograms. */
   readonly meter = new Meter();
-  /** null: nothing is traced. */
+  /** Null if tracing is off. */
   readonly spans: Spans | null;
-  /** What is waited for at other members. */
+  /** Requests that wait for other members. */
   readonly quorum: Quorum;
   readonly #storage: Storage;
   readonly #replica: NodeReplica;
@@ -98,22 +105,22 @@ export class Node {
   #state: NodeState = 'open';
   #failure: HearsayError | undefined;
   #closing: Promise<void> | undefined;
-  /** From the end on: there is no storage to look into any more. */
+  /** The final status, saved before the storage closes. */
   #lastStatus: ReplicaStatus | undefined;
 
   readonly #commits: GroupCommit;
   readonly #removals = new RemovalWaiters();
-  /** null: this node is a member. */
+  /** Null if this node is a member. */
   readonly #unsent: UnsentWrites | null;
   readonly #leaving = new Waiters<'leave'>();
 
   readonly #links = new Map<LinkId, Connection>();
   readonly #identified = new Map<LinkId, (node: string) => void>();
-  /** Connections that have not ended, also those that are closing and no link any more. */
+  /** All open connections, including closing ones that have been removed from `#links`. */
   readonly #connections = new Set<Connection>();
   #linkCount = 0;
   #partedMs: number | undefined;
-  /** When the message came that is being taken in; kept where something is traced. */
+  /** When the current message arrived. Recorded only if tracing is on. */
   #arrivedMs = 0;
 
   #timer: Timer | undefined;
@@ -160,7 +167,9 @@ export class Node {
     return this.#failure;
   }
 
-  /** Wall time at which the last connection ended; undefined while there is one, and before the first. */
+  /**
+   * The wall-clock time at which the last connection ended. Undefined while connected and before the first connection.
+   */
   get partedMs(): number | undefined {
     return this.#links.size === 0 ? this.#partedMs : undefined;
   }
@@ -172,8 +181,8 @@ export class Node {
   // ---------------------------------------------------------------- writing
 
   /**
-   * Carries the edits out, all in one batch. Throws `Overloaded`, `StorageClosed`, and after a failure that failure; then
-   * nothing was written. `write`: one that was made before.
+   * Applies the edits in one batch. Throws `Overloaded`, `StorageClosed`, or the node's failure, and then writes
+   * nothing. Pass `write` to settle an existing `Write`.
    */
   write(edits: readonly Edit[], write = new Write(this.quorum.replicate), follower?: BatchSpan): Write {
     this.#admitWrite();
@@ -189,22 +198,22 @@ export class Node {
   }
 
   /**
-   * Removes all that lies under a prefix, in slices between which others get their turns. To who reads by `removals.notes`, it is
-   * gone at once. After a crash, or a close in the middle, it goes on at the next start. Throws as `write` does.
+   * Removes everything under a prefix in slices, yielding between them. Readers that consult `removals.notes` see the
+   * removal immediately. After a crash or close, it resumes at the next start. Throws the same errors as `write`.
    */
   removeUnder(prefix: Path): Removing {
     this.#admitWrite();
     const removal = this.#replica.removeUnder(prefix, now());
     this.meter.writes++;
     const removing = this.#removals.begun(removal, this.quorum.replicate);
-    // Its note is as durable as any other write.
+    // Commit the removal's note like any other write.
     this.#commits.begin();
     this.#commits.schedule();
     this.#run(() => {});
     return removing;
   }
 
-  /** What was written before, under the same operation id: durable with what is under way, at the latest. */
+  /** Returns a `Write` for a retried operation id. The earlier `dots` are durable once the open commit is. */
   repeated(dots: readonly Dot[], write = new Write(this.quorum.replicate), follower?: BatchSpan): Write {
     this.#admitWrite();
     this.#commits.begin();
@@ -213,7 +222,7 @@ export class Node {
     return write.settle(this.#commits.open, dots);
   }
 
-  /** What is written in this turn is the last there will be: it is taken however far the disk is behind. */
+  /** Exempts this final turn's writes from the `Overloaded` limit. */
   takeLast(): void {
     this.#isLastTurn = true;
   }
@@ -238,12 +247,13 @@ export class Node {
 
   #admit(): void {
     this.#checkOpen();
-    if (this.#leaving.size > 0) throw new HearsayError('Leaving', 'this node is leaving its cluster: write elsewhere');
+    if (this.#leaving.size > 0)
+      throw new HearsayError('Leaving', 'This node is leaving its cluster. Write to another node.');
     const { pendingBytes } = this.#storage;
     if (pendingBytes <= PENDING_BYTES_MAX || this.#isLastTurn) return;
     throw new HearsayError(
       'Overloaded',
-      `${pendingBytes} bytes of writes are not durable yet: await some of them before writing more`,
+      `${pendingBytes} bytes of writes are not durable yet. Await some before writing more.`,
       { pendingBytes, limit: PENDING_BYTES_MAX },
     );
   }
@@ -254,32 +264,32 @@ export class Node {
       return this.#replica.write(edits, at, trace);
     } catch (error) {
       const isStorages = isOfStorage(error);
-      // Of a single edit, nothing is written before it is decided.
+      // A single edit is validated before anything is written.
       const isWhole = error instanceof HearsayError && (edits.length === 1 || EARLY_REFUSALS.has(error.code));
-      // Otherwise half of a batch is written, which must never be committed.
+      // Otherwise the batch is partly applied and must never be committed.
       if (isStorages || !isWhole) this.#fail(error);
       this.#refused(error);
       throw error;
     }
   }
 
-  /** Resolves once all that was written up to now is durable. Rejects as an awaited write does. */
+  /** Resolves when all earlier writes are durable. Rejects with the same errors as an awaited write. */
   async flush(): Promise<void> {
     if (this.#failure !== undefined) throw this.#failure;
     return this.#commits.flush();
   }
 
   /**
-   * Calls back at a moment when everything that can be read is sealed, at once if it is, with the commit that makes it
-   * durable. Never, once the node has failed or closed.
+   * Calls back as soon as no batch is open, with the commit that makes all readable data durable. Never calls back once
+   * the node has failed or closed.
    */
   atBatchClose(callback: (commit: Commit) => void): void {
     if (this.#state !== 'failed' && this.#state !== 'closed') this.#commits.atBatchClose(callback);
   }
 
-  // ---------------------------------------------------------------- what is here, and elsewhere
+  // ---------------------------------------------------------------- local and remote state
 
-  /** Ids of the members that count. */
+  /** Ids of the current members. */
   memberIds(): ReadonlySet<string> {
     return this.#replica.memberIds();
   }
@@ -289,14 +299,14 @@ export class Node {
     return this.#replica.markSync();
   }
 
-  /** What is seen here, durable; see `ReplicaCore.seenHere`. */
+  /** Resolves with the events that this node has seen, once they are durable. See `ReplicaCore.seenHere`. */
   seenHere(): Promise<Clock> {
     return this.batchClosed(() => this.#replica.seenHere());
   }
 
   /**
-   * What `read` gives at a moment when everything that can be read is sealed; resolves once that is durable, so that nobody
-   * is told of what may be lost. Rejects with what `read` throws, and when the node ends.
+   * Runs `read` when no batch is open. Resolves once the data it read is durable, so that callers never see data that
+   * could be lost. Rejects if `read` throws or the node closes or fails.
    */
   batchClosed<Value>(read: () => Value): Promise<Value> {
     if (this.#failure !== undefined) return Promise.reject(this.#failure);
@@ -336,17 +346,17 @@ export class Node {
     this.#commits.schedule();
   }
 
-  /** For the questions of src/inspect. */
+  /** The replica's state for the queries in src/inspect. */
   subject(): Subject {
     return this.#replica.subject(now());
   }
 
-  /** Some value here is not what was written, as far as is known, and no peer has said yet what it was. */
+  /** True if some local value is known to be corrupt and no peer has supplied the correct one yet. */
   get isDoubtful(): boolean {
     return this.#replica.isDoubtful;
   }
 
-  /** Ids of the members that have these dots, durable. */
+  /** Ids of the members that have stored these dots durably. */
   holdersOf(dots: readonly Dot[]): string[] {
     return this.#replica.holdersOf(dots);
   }
@@ -380,46 +390,51 @@ export class Node {
     return this.#replica.members();
   }
 
-  /** A peer could not be reached at any of its addresses. */
+  /** Reports that a peer could not be reached at any of its addresses. */
   dialFailed(peer: string): void {
     this.#run(() => this.#replica.dialFailed(peer, now()));
   }
 
-  /** Whether a token was revoked, as far as is known here. */
+  /** Whether this node knows that the token was revoked. */
   isRevoked(id: string): boolean {
     return this.#replica.isRevoked(id);
   }
 
-  /** Tokens that were made, the oldest first. */
+  /** The tokens that were created, oldest first. */
   tokens(): ListedToken[] {
     return this.#replica.tokens();
   }
 
-  /** Where it takes connections, as others may dial it. However far the disk is behind: a few bytes, and nobody is there who could try again. */
+  /**
+   * Advertises the node's addresses. Skips the `Overloaded` check, because the write is tiny and no caller would retry
+   * it.
+   */
   announce(urls: readonly string[]): void {
     if (this.#state === 'open' && this.#leaving.size === 0) this.#run(() => this.#replica.announce(urls, now()));
   }
 
-  /** Something that changes what this node says of itself or of others; throws what the replica throws. */
+  /**
+   * Runs an action that changes the replica's metadata, such as membership or tokens. Rethrows the replica's errors.
+   */
   change(act: (replica: ReplicaCore, now: Now) => void): void {
     this.#admit();
     act(this.#replica, now());
     this.#run(() => {});
   }
 
-  /** As that of the replica. */
+  /** See `ReplicaCore.setAway`. */
   setAway(isAway: boolean): void {
     this.#run(() => this.#replica.setAway(isAway, now()));
   }
 
-  /** As that of the replica. Where the store takes no writes, it is nothing. */
+  /** See `ReplicaCore.share`. Does nothing once the node has failed or closed. */
   share(word: PresenceWord): void {
     this.#run(() => this.#replica.share(word, now()));
   }
 
   /**
-   * Resolves once others have all that is here, and know that this node has left. Refuses writes from now on. When it rejects,
-   * `stay` is to follow; when it throws, nothing has begun.
+   * Refuses new writes, and resolves once other members have all local data and know that this node has left. If it
+   * rejects, the caller must call `stay`. If it throws synchronously, nothing has changed.
    */
   leave(options: WaitOptions, tooLate: () => Error): Promise<void> {
     this.#admit();
@@ -428,14 +443,14 @@ export class Node {
     return left;
   }
 
-  /** Gives up leaving. */
+  /** Cancels `leave`. */
   stay(): void {
     this.#run(() => this.#replica.stay(now()));
   }
 
   // ---------------------------------------------------------------- connections
 
-  /** Takes over a connection that is open. */
+  /** Takes ownership of an open connection. */
   connect(connection: Connection, { isDialer, proven, expected, identified }: ConnectOptions): void {
     if (this.#state !== 'open') return connection.close('Closing', 'this node is shutting down');
     const link = ++this.#linkCount;
@@ -462,7 +477,7 @@ export class Node {
 
   // ---------------------------------------------------------------- the loop
 
-  /** Hands something to the replica, then does what follows from it. */
+  /** Runs an action on the replica, then its effects. */
   #run(action: () => void): void {
     if (this.#state === 'failed' || this.#state === 'closed') return;
     try {
@@ -511,7 +526,7 @@ export class Node {
     }
   }
 
-  /** A peer's write that is traced there has come; what is open is sealed with it in it. */
+  /** Traces a write that arrived with a peer's trace context, until the commit that contains it is durable. */
   #followReceived(node: string, context: Uint8Array): void {
     const attributes = { 'hearsay.node': this.id, 'hearsay.from': node };
     const span = this.spans?.received(context, { attributes, beginMs: this.#arrivedMs });
@@ -527,14 +542,14 @@ export class Node {
 
   #setTimer(): void {
     const nextMs = this.#replica.nextTickMs();
-    // Waking up too early costs nothing: the replica looks at its clock, and says again when it wants to be called.
+    // An early tick is harmless: the replica checks the time and requests the next one.
     if (nextMs >= this.#timerMs) return;
     this.#timerMs = nextMs;
     clearTimeout(this.#timer);
     const delayMs = Math.min(Math.max(0, nextMs - performance.now()), TIMER_MS_MAX);
-    // After the messages that have arrived by now: after a pause of this process they are what shows that peers are alive.
+    // Tick after the messages that have already arrived. After a process pause, they show that peers are alive.
     this.#timer = setTimeout(() => soon(() => this.#tick()), delayMs);
-    // A store that is open, and does nothing, does not keep its process alive.
+    // An idle store must not keep the process alive.
     if (this.#removals.isIdle) idle(this.#timer);
   }
 
@@ -553,10 +568,10 @@ export class Node {
     });
   }
 
-  // ---------------------------------------------------------------- the end
+  // ---------------------------------------------------------------- closing and failure
 
   #fail(cause: unknown): void {
-    // The storage takes back what is not durable, without telling the engine.
+    // The storage rolls back uncommitted data without notifying the engine.
     this.#replica.engine.lists.forget('');
     if (this.#state === 'failed' || this.#state === 'closed') return;
     const failure = failureOf(cause);
@@ -566,15 +581,15 @@ export class Node {
     clearTimeout(this.#timer);
     this.#logger.error(
       { code: failure.code, reason: failure.message, cause: failure.cause },
-      'the store has failed: it takes no more writes until it is opened again',
+      'store failed; writes are refused until it is reopened',
     );
-    // Half a batch may be among what is pending.
+    // The pending data may include a partial batch.
     this.#storage.abandon(failure);
     const lostCount = this.#commits.fail(failure);
     this.#rejectWaiters(failure);
     this.#removals.fail(failure);
     for (const link of [...this.#links.keys()]) {
-      this.#disconnect(link, 'StorageFailed', 'the store of this node has failed');
+      this.#disconnect(link, 'StorageFailed', "this node's store has failed");
     }
     if (!isClosing || lostCount > 0) this.#events.failed(failure, lostCount);
   }
@@ -584,14 +599,14 @@ export class Node {
     this.#leaving.rejectAll(error);
   }
 
-  /** Refuses writes from now on: the first step of closing, for those who have more to do before the rest. */
+  /** Refuses new writes. This is the first step of closing, for callers that have other work to do before `close`. */
   stopWriting(): void {
     if (this.#state === 'open') this.#state = 'closing';
   }
 
   /**
-   * Finishes what is under way, commits, says goodbye to peers and closes the storage. Rejects when the last commit fails;
-   * everything is released all the same. Idempotent.
+   * Commits pending writes, says goodbye to peers and closes the storage. Rejects if the last commit fails, but still
+   * releases everything. Idempotent.
    */
   close(): Promise<void> {
     this.#closing ??= this.#close();
@@ -621,7 +636,9 @@ export class Node {
     }
   }
 
-  /** Waits for the connections to end; each was told to, and those that take too long are left to their transport. */
+  /**
+   * Closes all connections and waits up to `GOODBYE_MS` for them to end. The transport cleans up any that take longer.
+   */
   async #allDisconnected(): Promise<void> {
     for (const connection of this.#connections) connection.close('Closing', 'this node is shutting down');
     if (this.#connections.size === 0) return;
@@ -643,7 +660,7 @@ export class Node {
     clearTimeout(timer);
   }
 
-  // ---------------------------------------------------------------- looking in
+  // ---------------------------------------------------------------- inspection
 
   status(): ReplicaStatus {
     return this.#lastStatus ?? this.#replica.status(now());
@@ -654,16 +671,16 @@ export class Node {
   }
 }
 
-/** What a leaf may not write, and what the disk has damaged, is found out before the first of a batch is written. */
+/** Errors that are detected before any edit of a batch is applied: a leaf's permissions and corrupt records. */
 const EARLY_REFUSALS: ReadonlySet<string> = new Set(['OutsideInterests', 'NotPermitted', 'RecordDamaged']);
 
-const closedError = (): HearsayError => new HearsayError('StorageClosed', 'this store is closed: open it again');
+const closedError = (): HearsayError => new HearsayError('StorageClosed', 'The store is closed. Open it again.');
 
 const isOfStorage = (cause: unknown): cause is HearsayError =>
   cause instanceof HearsayError && /^(Storage|PageDamaged$|FormatTooNew$)/.test(cause.code);
 
 function failureOf(cause: unknown): HearsayError {
   if (isOfStorage(cause)) return cause;
-  const text = 'the store has failed and takes no more writes; what was committed before is kept. Open it again.';
+  const text = 'The store has failed and refuses writes. Committed data is kept. Open the store again.';
   return new HearsayError('StorageFailed', text, {}, cause);
 }

@@ -1,44 +1,44 @@
 /**
- * Addresses that lead to this node itself, and so are not dialled.
+ * The addresses that lead to this node itself, which must not be dialled.
  *
- * Some the node knows: where it listens. They stay until it says others. The rest it finds out: it dialled, and answered itself,
- * behind a router's address or a name. That is believed for a while only, since addresses move.
+ * The node's listening addresses stay until they are replaced. Other addresses, such as a router's address or a host
+ * name, are discovered when the node dials them and reaches itself. Those expire, because addresses move.
  */
 
-/** How long an address that led to this node itself is not dialled. It may be another machine's some day. */
+/** How long to skip an IP address that led to this node. It may later belong to another machine. */
 export const OWN_ADDRESS_MS = 10 * 60_000;
 
 /**
- * The same of a name: it may stand for several machines, this one among them, as that of a service in a cluster of containers does. The
- * next answer of DNS may be another's.
+ * The same for a host name. A name can resolve to several machines, as a service name in a container cluster does, so
+ * the next DNS answer may be another node.
  */
 export const OWN_NAME_MS = 5_000;
 
-/** Beyond it the oldest is forgotten. */
+/** Above this limit, the oldest address is forgotten. */
 const OWN_ADDRESSES_MAX = 64;
 
 const FOR_EVER = Number.POSITIVE_INFINITY;
 
 export class OwnAddresses {
-  /** And until when that is believed. */
+  /** The expiry time of each address. */
   readonly #untilMs = new Map<string, number>();
 
   has(url: string, nowMs: number): boolean {
     return nowMs < (this.#untilMs.get(url) ?? 0);
   }
 
-  /** Where it listens. Replaces what was said before; those found out stay. */
+  /** Replaces the listening addresses. Discovered addresses are kept. */
   set(urls: readonly string[]): void {
     for (const [url, untilMs] of this.#untilMs) if (untilMs === FOR_EVER) this.#untilMs.delete(url);
     for (const url of urls) this.#note(url, FOR_EVER);
   }
 
-  /** It was dialled, and this node has answered. */
+  /** Records that this node dialled `url` and reached itself. */
   found(url: string, nowMs: number): void {
     this.#note(url, nowMs + believedMs(url));
   }
 
-  /** The network has changed: what was found out may be wrong now. */
+  /** Forgets the discovered addresses. Call it when the network changes. */
   forgetFound(): void {
     for (const [url, untilMs] of this.#untilMs) if (untilMs !== FOR_EVER) this.#untilMs.delete(url);
   }
@@ -51,7 +51,7 @@ export class OwnAddresses {
   }
 }
 
-/** As `URL` writes it. */
+/** An IPv4 address as `URL` normalises it. */
 const IPV4 = /^\d+(\.\d+){3}$/;
 
 function believedMs(url: string): number {

@@ -1,14 +1,13 @@
 /**
- * Everything between a node and its network: whom it is connected with, how they prove who they are, and how others hear of
- * it. It puts together what each does one thing: the mesh (mesh.ts: whom to dial, and when), the seal (who may come in),
- * discovery (who else is on the LAN), hyperswarm (who is behind a NAT).
+ * Networking for a node on Node.js. It combines the mesh (mesh.ts: which nodes to dial, and when), the seal
+ * (authentication and encryption), discovery (nodes on the LAN) and hyperswarm (nodes behind a NAT).
  *
  *     join URLs, the member list, announcements ──▶ mesh ──dial──▶ (seal) ──▶ node.connect
  *     the port, hyperswarm ──────────────────────────────accept──▶ (seal) ──▶ node.connect
- *     the hello says who it is ──▶ mesh;   who cannot be dialled, who is suspected ──▶ failure detector, mesh
+ *     node id from the hello ──▶ mesh;   failed dials ──▶ failure detector;   suspects ──▶ mesh
  *
- * With a cluster key every connection is sealed; without one every connection is in the open, and the node listens to its
- * own machine alone (config.ts).
+ * With a cluster key, every connection is encrypted. Without one, connections are unencrypted and the node listens only
+ * on loopback (config.ts).
  */
 import { unhex } from '../protocol/terms.ts';
 import { networkInterfaces } from 'node:os';
@@ -30,7 +29,7 @@ import type { Node } from './node.ts';
 import { provenOf } from './proven.ts';
 import { isCurrent } from '../cluster/membership.ts';
 
-/** ms for one attempt, until the connection stands. */
+/** The time allowed to establish one connection. */
 const DIAL_TIMEOUT_MS = { lan: 3_000, wan: 10_000 } as const;
 
 /** The dialler ends a dial before this limit does. */
@@ -67,9 +66,9 @@ export class Peers implements Network {
       dialFailed: (peer) => node.dialFailed(peer),
       attemptFailed: (attempt) => {
         node.meter.failedDials++;
-        logger.debug(attempt, 'a peer cannot be reached');
+        logger.debug(attempt, 'peer unreachable');
       },
-      refused: (refusal) => logger.warn({ ...refusal }, 'a node refuses this one, and will until that is put right'),
+      refused: (refusal) => logger.warn({ ...refusal }, 'peer refuses this node; operator action needed'),
       redialCapMs: REDIAL_CAP_MS[pace],
       dialTimeoutMs: DIAL_TIMEOUT_MS[pace],
       lateDialMs: LATE_DIAL_MS,
@@ -111,7 +110,7 @@ export class Peers implements Network {
 
   // ---------------------------------------------------------------- connections
 
-  /** A connection that was made to this node. */
+  /** Handles an incoming connection. */
   accept(connection: Connection): void {
     if (this.#listener === null) this.#accepted(unsealed(connection));
     else this.#listener.accept(connection);
@@ -121,7 +120,7 @@ export class Peers implements Network {
     this.#connect(connection, false, null);
   }
 
-  /** `link`: the mesh's, of a connection that it has dialled. */
+  /** `link` is the mesh's link if the mesh dialled this connection. */
   #connect(connection: Connection, isDialer: boolean, link: MeshLink | null): void {
     let meshLink = link;
     this.#node.connect(connection, {
@@ -133,14 +132,14 @@ export class Peers implements Network {
     meshLink ??= this.#mesh.accepted(connection);
   }
 
-  // ---------------------------------------------------------------- news
+  // ---------------------------------------------------------------- notifications
 
   join(url: string): void {
     this.#mesh.join(url);
   }
 
   membersChanged(): void {
-    // Everybody would turn it away. Only another start gives it a new id.
+    // Every member would refuse a removed node, and it can get a new id only by restarting.
     if (this.#node.status().isRemoved) return this.#mesh.stop();
     const others = this.#node.members().filter((member) => member.node !== this.#node.id && isCurrent(member));
     this.#mesh.setMembers(others);
@@ -159,7 +158,7 @@ export class Peers implements Network {
   async #discover(): Promise<void> {
     const { key, discovery } = this.#config;
     if (key === null) return;
-    // Loaded when it is wanted: apps that embed a leaf need no multicast.
+    // Load on demand: apps that embed a leaf do not need multicast.
     const { openMdns } = await import('../discovery/mdns.ts');
     this.#discovery = openMdns({
       port: discovery?.port,
@@ -169,7 +168,7 @@ export class Peers implements Network {
         gone: (node) => this.#mesh.unsighted(node),
         changed: () => this.#machine?.look(),
         warned: (error) => {
-          if (error === null) this.#logger.info({}, 'discovery on the local network works again');
+          if (error === null) this.#logger.info({}, 'LAN discovery recovered');
           else this.#logger.warn({ code: error.code }, error.message);
         },
       },
@@ -184,14 +183,14 @@ export class Peers implements Network {
     if (!isRemoved && node !== this.#node.id) this.#mesh.sighted({ node, addresses: urls });
   }
 
-  /** The machine has woken up, or has other addresses: all that is missing is looked for now. */
+  /** The machine has woken up or its addresses have changed, so look for all missing nodes now. */
   #addressesChanged(): void {
     this.#announce();
     this.#mesh.kickAll();
     this.#seeker?.again();
   }
 
-  /** From the first way on that has to be asked. */
+  /** Starts the periodic search when the first discovery method is enabled. */
   #seek(): void {
     if (this.#isStopped) return;
     this.#seeker ??= new Seeker({
@@ -203,7 +202,7 @@ export class Peers implements Network {
     });
   }
 
-  /** Tells where this node is, to whoever wants to know. */
+  /** Advertises this node's addresses to the mesh, the members and the LAN. */
   #announce(): void {
     const { role, addresses, key, name } = this.#config;
     const listening = this.#listening;
@@ -241,7 +240,7 @@ export class Peers implements Network {
     );
   }
 
-  // ---------------------------------------------------------------- the end
+  // ---------------------------------------------------------------- status and shutdown
 
   status(): PeersStatus {
     return {

@@ -3,7 +3,7 @@ import type { Connection } from '../transport/contract.ts';
 import type { SealedConnection } from '../transport/sealed.ts';
 import { hex } from '../protocol/terms.ts';
 
-/** Who the other end of a sealed connection has proven to be; undefined of one in the open. */
+/** Returns the authenticated identity of the peer, or undefined for an unencrypted connection. */
 export function provenOf(connection: Connection): Proven | undefined {
   if (!('proven' in connection)) return undefined;
   const { proven } = connection as SealedConnection;

@@ -1,10 +1,10 @@
 /**
- * What a node waits for at other members: copies of a write, what they have of some keys, the events that a session has seen.
+ * Requests that wait for other members: quorum writes, quorum reads and session catch-up.
  *
- * The replica asks and counts (quorum/requests.ts); here each request has a promise, an end, and an error that says who has not
- * answered.
+ * The replica sends the requests and counts the answers (quorum/requests.ts). This file gives each request a promise, a
+ * deadline and an error that names the members that did not answer.
  *
- * Always true: a write that too few have acknowledged in time is here all the same, and spreads; an error takes nothing back.
+ * Invariant: an error never undoes a write. A write that misses its quorum stays and continues to replicate.
  */
 import { Clock } from '../../crdts/clock.ts';
 import type { Dot } from '../../crdts/dot.ts';
@@ -22,7 +22,7 @@ import type { Scope } from './scope.ts';
 import { type WaitOptions, Waiters } from './waiters.ts';
 import type { Replicate, ReplicatedOptions, Replication } from './write.ts';
 
-/** What a request asks of the replica. */
+/** Starts a request on the replica. */
 type Ask = (deadlineMs: number, now: Now) => RequestId;
 
 export interface QuorumParts {
@@ -33,7 +33,7 @@ export interface QuorumParts {
   readonly now: () => Now;
   /** Throws when the node is not open. */
   readonly checkOpen: () => void;
-  /** Something was asked of the replica: what follows from it is to be done. */
+  /** Called after a request starts, to run the replica's effects. */
   readonly asked: () => void;
 }
 
@@ -48,33 +48,36 @@ export class Quorum {
     this.#requests = new Waiters((request) => this.#replica.cancel(request));
   }
 
-  /** Our own copy counts when this is a member. */
+  /** The local copy counts if this node is a member. */
   get ownCopies(): number {
     return this.#replica.memberIds().has(this.#replica.node) ? 1 : 0;
   }
 
-  /** While it is not known who counts, the least that it can be. Throws `InvalidOption`, `QuorumImpossible`. */
+  /**
+   * Returns the copies that `level` requires, or a lower bound while the members are unknown. Throws `InvalidOption`,
+   * `QuorumImpossible`.
+   */
   requiredCopies(level: Level, option: string): number {
     return requiredCount(level, this.memberCount, option);
   }
 
-  /** null: it is not known yet who counts. */
+  /** Null while the members are unknown. */
   get memberCount(): number | null {
     return this.#replica.isCounted ? this.#replica.memberIds().size : null;
   }
 
   // ---------------------------------------------------------------- writes and reads
 
-  /** A function of its own, since every write carries it along. */
+  /** An arrow function, because every `Write` holds a reference to it. */
   readonly replicate: Replicate = async (dots, { copies = 'quorum', timeoutMs = QUORUM_TIMEOUT_MS, signal, scope }) => {
     this.requiredCopies(copies, 'copies');
     const ask: Ask = (deadlineMs, at) => this.#replica.awaitCopies(dots, copies, deadlineMs, at);
     const outcome = await this.#request('write', ask, { timeoutMs, signal, copies });
     if (!outcome.isReached) this.requiredCopies(copies, 'copies');
-    return this.#reached(outcome, 'the write is here and will spread', scope);
+    return this.#reached(outcome, 'The write is kept and will replicate.', scope);
   };
 
-  /** Resolves once what `copies` members have of a range of paths is here. */
+  /** Resolves once this replica has the data that `copies` members hold in `range`. */
   async pull(range: PathRange, options: ReplicatedOptions): Promise<Replication> {
     const { copies = 'quorum', scope } = options;
     const attributes = { 'hearsay.node': this.#replica.node, 'hearsay.copies': copies };
@@ -97,16 +100,16 @@ export class Quorum {
     const ask: Ask = (deadlineMs, at) => this.#replica.read(range, copies, deadlineMs, at);
     const outcome = await this.#request('read', ask, { timeoutMs, signal, copies });
     if (!outcome.isReached) this.requiredCopies(copies, 'r');
-    return this.#reached(outcome, 'what is here may be older than what they have', scope);
+    return this.#reached(outcome, 'Local data may be stale.', scope);
   }
 
   #reached(outcome: Outcome, meanwhile: string, scope: Scope | undefined): Replication {
     const { isReached, required, acknowledged, missing } = outcome;
     if (isReached) return { acknowledged, missing };
     const facts = { required, acknowledged, missing };
-    this.#parts.logger.info({ ...logFieldsOf(scope ?? {}), ...facts }, 'too few members have answered in time');
+    this.#parts.logger.info({ ...logFieldsOf(scope ?? {}), ...facts }, 'quorum not reached');
     if (required === null) {
-      const text = `this node has not met its cluster yet, so it does not know how many members there are; ${meanwhile}`;
+      const text = `This node has not reached its cluster yet, so the number of members is unknown. ${meanwhile}`;
       throw new HearsayError('QuorumNotReached', text, facts);
     }
     const names = namesOf(this.#replica.members());
@@ -115,33 +118,36 @@ export class Quorum {
       ...this.#replica.status(this.#parts.now()).links.map(({ node }) => node),
     ]);
     const who = missing
-      .map((node) => `${names.get(node) ?? node}${linked.has(node) ? '' : ', without a connection'}`)
+      .map((node) => `${names.get(node) ?? node}${linked.has(node) ? '' : ', not connected'}`)
       .join('; ');
-    const text = `${acknowledged.length} of the ${required} members that were asked for have answered in time (not: ${who}); ${meanwhile}`;
+    const text = `Only ${acknowledged.length} of ${required} required members answered in time (missing: ${who}). ${meanwhile}`;
     throw new HearsayError('QuorumNotReached', text, facts);
   }
 
-  // ---------------------------------------------------------------- events that are to come
+  // ---------------------------------------------------------------- waiting for events
 
-  /** Resolves once this replica has all of `clock`, durable, and what every member has. Throws `Timeout`. */
+  /** Resolves once this replica durably has all of `clock` and everything that all members have. Throws `Timeout`. */
   async catchUp(
     clock: Clock,
     { timeoutMs = QUORUM_TIMEOUT_MS, signal, scope }: WaitOptions & { readonly scope?: Scope | undefined },
   ): Promise<void> {
     if (await this.#hasCaughtUp('session', clock, false, { timeoutMs, signal })) return;
-    this.#parts.logger.info({ ...logFieldsOf(scope ?? {}), timeoutMs }, 'a session was not caught up with in time');
-    const text = `this node has not caught up with the session after ${timeoutMs} ms: try again, or ask another node`;
+    this.#parts.logger.info({ ...logFieldsOf(scope ?? {}), timeoutMs }, 'session catch-up timed out');
+    const text = `This node did not catch up with the session in ${timeoutMs} ms. Retry, or use another node.`;
     throw new HearsayError('Timeout', text, { timeoutMs });
   }
 
-  /** Resolves once the events of an earlier try, of which the id has come, are here, durable. Throws `OperationPending`. */
+  /**
+   * Resolves once the events of an earlier attempt, whose operation id has arrived, are durable locally. Throws
+   * `OperationPending`.
+   */
   async arrival(dots: readonly Dot[], { timeoutMs = QUORUM_TIMEOUT_MS, signal }: WaitOptions): Promise<Replication> {
     const clock = new Clock();
     for (const { actor, n } of dots) clock.add(actor, n);
     if (await this.#hasCaughtUp('write', clock, true, { timeoutMs, signal })) return { acknowledged: [], missing: [] };
     const text =
-      `this write was tried before, at a node from which only its id has come in ${timeoutMs} ms: nothing was written; ` +
-      'try again later under the same id';
+      `Another node already ran this operation, but its data did not arrive in ${timeoutMs} ms. Nothing was written. ` +
+      'Retry later with the same id.';
     throw new HearsayError('OperationPending', text, { timeoutMs });
   }
 
@@ -154,8 +160,8 @@ export class Quorum {
   // ---------------------------------------------------------------- requests
 
   /**
-   * Resolves with what came of a request, at `timeoutMs` at the latest. Throws the signal's reason, what `ask` throws, and what
-   * the node ends with.
+   * Resolves with the request's outcome, after `timeoutMs` at the latest. Throws the signal's reason, any error from
+   * `ask`, or the error with which the node closes or fails.
    */
   async #request(
     kind: WaitKind,
@@ -180,12 +186,12 @@ export class Quorum {
     }
   }
 
-  /** The replica says what came of a request. */
+  /** Receives a request's outcome from the replica. */
   answered(outcome: Outcome): void {
     this.#requests.resolve(outcome.request, outcome);
   }
 
-  /** The node has ended: nobody waits any more. */
+  /** Rejects all pending requests when the node closes or fails. */
   end(error: HearsayError): void {
     this.#requests.rejectAll(error);
   }

@@ -1,7 +1,7 @@
 /**
- * A token bucket: so many at once, and so many a second for long. For what anybody may send, and what costs work to act on.
+ * A token bucket with a burst size and a sustained rate. It limits untrusted input that is costly to act on.
  *
- * Always true: in any time t, at most `burst` + t × `perSecond` are let through.
+ * Invariant: in any t seconds, at most `burst` + t × `perSecond` calls succeed.
  */
 export class RateLimit {
   readonly #burst: number;
@@ -16,7 +16,7 @@ export class RateLimit {
     this.#atMs = nowMs;
   }
 
-  /** Whether one more may pass now; then it is counted. */
+  /** Takes one token. Returns false if none is available. */
   take(nowMs: number): boolean {
     const grownCount = ((nowMs - this.#atMs) / 1_000) * this.#perSecond;
     this.#left = Math.min(this.#burst, this.#left + grownCount);

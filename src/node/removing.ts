@@ -1,6 +1,6 @@
 /**
- * Who waits for removals that go on in slices (replica/removals.ts): each has a `Write`, as every other change has, that becomes
- * part of a commit only when the last slice was made.
+ * Tracks callers that wait for sliced removals (replica/removals.ts). Each removal has a `Write` like any other change,
+ * but that `Write` joins a commit only after the last slice.
  */
 import type { RemovalId, Removed } from '../protocol/terms.ts';
 import type { Clock } from '../../crdts/clock.ts';
@@ -10,7 +10,7 @@ import { type Replicate, Write } from './write.ts';
 
 export interface Removing {
   readonly write: Write;
-  /** Resolves with all of its events, once they are written. */
+  /** Resolves with all the removal's events once they are written. */
   readonly events: Promise<Clock>;
 }
 
@@ -25,7 +25,7 @@ export class RemovalWaiters {
   begun(removal: RemovalId, replicate: Replicate): Removing {
     let settle: Pick<Waiter, 'resolve' | 'reject'> | undefined;
     const events = new Promise<Clock>((resolve, reject) => (settle = { resolve, reject }));
-    // Nobody may be waiting.
+    // The removal may never be awaited.
     const over = events.then(
       () => {},
       () => {},
@@ -39,12 +39,12 @@ export class RemovalWaiters {
     return waiter;
   }
 
-  /** Nothing is being removed that was begun in this run. */
+  /** True if no removal that was started in this run is in progress. */
   get isIdle(): boolean {
     return this.#waiters.size === 0;
   }
 
-  /** Its last events are part of `commit`. One that was begun before the last start has nobody who waits. */
+  /** Settles a finished removal, whose last events are in `commit`. A removal from an earlier run has no waiter. */
   over({ removal, events, damagedCount }: Removed, commit: Commit): void {
     const waiter = this.#waiters.get(removal);
     this.#waiters.delete(removal);
@@ -54,7 +54,10 @@ export class RemovalWaiters {
     waiter.resolve(events);
   }
 
-  /** They go on at the next start: what is noted of them is durable with `commit`, and so they are to whoever reads. */
+  /**
+   * Settles unfinished removals, which resume at the next start. Their notes are durable with `commit`, so readers
+   * already see them as done.
+   */
   postpone(commit: Commit, closed: HearsayError): void {
     for (const { write, reject } of this.#waiters.values()) {
       write.settle(commit, []);
@@ -63,7 +66,7 @@ export class RemovalWaiters {
     this.#waiters.clear();
   }
 
-  /** None goes on in this process. */
+  /** Fails all unfinished removals. */
   fail(error: HearsayError): void {
     for (const waiter of this.#waiters.values()) fail(waiter, error);
     this.#waiters.clear();
@@ -80,6 +83,6 @@ function fail({ write, reject }: Waiter, error: HearsayError): void {
 const corrupt = (count: number): HearsayError =>
   new HearsayError(
     'RecordDamaged',
-    `${count} records could not be removed, since the disk has damaged them: try again once a peer was connected`,
+    `${count} corrupt records could not be removed. Retry after a peer has connected.`,
     { damaged: count },
   );

@@ -1,14 +1,14 @@
 /**
- * A target: a node to keep connected, or a URL to join behind which nobody knows who is. Here is what is known of one; mesh.ts and
- * dialler.ts act on it.
+ * A target is a node to stay connected to, or a join URL whose node is not yet known. This file defines its state, and
+ * mesh.ts and dialler.ts act on it.
  *
  *     idle ──▶ waiting ──▶ queued ──▶ dialling ──▶ idle (linked)
- *      ▲         ▲                       │ failed: the next address, or, when all have failed,
- *      │         └───────────────────────┘ the pause that redial.ts says
+ *      ▲         ▲                       │ failed: try the next address or, after the last one,
+ *      │         └───────────────────────┘ back off (redial.ts)
  *      └── linked, or not wanted
  *
- * Whom nobody but the member list knows of, and with whom there was no link yet, is *doubtful*: that list may name thousands that
- * never were (member-list.ts).
+ * A target is *doubtful* if it appears only in the member list and has never been linked. That list may contain
+ * thousands of nodes that never existed (member-list.ts).
  */
 import type { Connection, Dial } from '../transport/contract.ts';
 import { NEVER_DIALLED, type Redial } from '../transport/redial.ts';
@@ -26,36 +26,36 @@ export interface Target {
   node: string | null;
   readonly rank: number;
   readonly book: AddressBook;
-  /** There was a link with it. */
+  /** True if there has been a link with it. */
   isMet: boolean;
   redial: Redial;
   phase: Phase;
   isWanted: boolean;
-  /** The failure detector's word: what there is of links is not to be relied on. */
+  /** True if the failure detector suspects the node, so that its links may be dead. */
   isSuspected: boolean;
-  /** Addresses tried since the round began. */
+  /** The addresses tried in the current dial round. */
   readonly tried: Set<string>;
   /** When the last round began. */
   lastRoundMs: number | null;
   lastError: string | null;
-  /** Stays while there is no link, whatever other attempts end with. */
+  /** The last refusal. It is kept while there is no link, however other attempts end. */
   refusal: string | null;
 }
 
 export interface Attempt {
   readonly url: string;
-  /** All whose turn it was to be dialled there. */
+  /** The targets that share this attempt. */
   readonly targets: Set<Target>;
   readonly beganMs: number;
   readonly isDoubtful: boolean;
   dial: Dial | undefined;
-  /** What ends it when nothing else does. */
+  /** The attempt's timeout. */
   timer: unknown;
   connection: Connection | undefined;
   isOver: boolean;
 }
 
-/** `node`: null for a URL to join, which is always wanted. `rank`: as `pairRank` gives it. */
+/** `node` is null for a join URL, which is always wanted. `rank` comes from `pairRank`. */
 export const newTarget = (node: string | null, rank: number): Target => ({
   node,
   rank,
@@ -75,21 +75,23 @@ export const isDoubtful = ({ node, isMet, book }: Target): boolean =>
   node !== null && !isMet && !book.has('join') && !book.has('sighting');
 
 export interface TargetStatus {
-  /** null: nobody knows yet who answers at the one address. */
+  /** The node id, or null for a join URL that has not answered yet. */
   readonly node: string | null;
-  /** idle: no connection is wanted with it. Of a suspected peer: what is done about a further one. */
+  /**
+   * `idle` means that no connection is wanted. For a suspected peer, this is the state of the replacement connection.
+   */
   readonly state: 'linked' | 'dialling' | 'waiting' | 'idle';
-  /** Who has named it. */
+  /** Where this node learned of the target. */
   readonly sources: readonly AddressSource[];
-  /** In the order of trying; without those that are this node's own or another's. */
+  /** In dialling order. Excludes addresses that belong to this node or to a different one. */
   readonly addresses: readonly string[];
-  /** Rounds over all addresses, and short-lived links, in a row. */
+  /** The number of consecutive failed dial rounds and short-lived links. */
   readonly failures: number;
-  /** What the last attempt failed with; null after one that did not. */
+  /** The error of the last attempt, or null if it succeeded. */
   readonly lastError: string | null;
-  /** As `lastError`, of an attempt that was refused as all further ones will be, until people change something; else null. */
+  /** The reason if the peer refuses this node until an operator fixes something, else null. */
   readonly refusal: string | null;
-  /** ms until the next attempt; null when none is planned. */
+  /** Milliseconds until the next attempt, or null if none is scheduled. */
   readonly nextAttemptMs: number | null;
 }
 

@@ -1,11 +1,11 @@
 /**
- * All targets of a mesh: which nodes are known, who has named them, and at which addresses. Whether a connection with one is wanted,
- * mesh.ts decides.
+ * The table of a mesh's targets: the known nodes, their sources and their addresses. choice.ts decides which of them to
+ * connect to.
  *
- * Anybody on the LAN can announce a thousand nodes, and a member that lies can list as many. So there is room for `TARGETS_MAX`,
- * and who has somebody to vouch for him keeps his place.
+ * Anyone on the LAN can announce a thousand nodes, and a malicious member can list as many. The table is therefore
+ * limited to `TARGETS_MAX`, and targets with a more trusted source keep their slots.
  *
- * Always true: a target that nobody names is none; this node itself is none.
+ * Invariants: every target has a source. This node is never a target.
  */
 import type { Timers } from '../system/timers.ts';
 import { ADDRESSES_MAX, type AddressSource } from './address-book.ts';
@@ -13,19 +13,19 @@ import { pairRank } from './neighbours.ts';
 import { OwnAddresses } from './own-addresses.ts';
 import { isDoubtful, newTarget, type Target } from './target.ts';
 
-/** Nodes and URLs to keep connected. Each costs less than a kilobyte, and a timer. */
+/** The maximum number of targets. Each costs less than a kilobyte and a timer. */
 export const TARGETS_MAX = 1_000;
 
 export interface TargetsParts {
-  /** This node's id of now. */
+  /** Returns this node's current id. */
   readonly self: () => string;
-  /** The addresses to dial for what a source says; throws when there are none. */
+  /** Expands an address into the URLs to dial, and throws if it is invalid. */
   readonly urlsOf: (text: string) => readonly string[];
   readonly timers: Timers;
   readonly isLinked: (target: Target) => boolean;
-  /** An address has come for one that waits. */
+  /** Called when a waiting target gets a new address. */
   readonly news: (target: Target) => void;
-  /** Nobody names it any more. */
+  /** Called when the target loses its last source. */
   readonly dropped: (target: Target) => void;
 }
 
@@ -34,7 +34,7 @@ export class Targets {
   readonly #all = new Set<Target>();
   readonly #byNode = new Map<string, Target>();
   readonly own = new OwnAddresses();
-  /** Nodes passed over for want of room, and addresses that are none, since the start. */
+  /** Since the start: nodes skipped because the table was full, and invalid addresses. */
   refusedCount = 0;
   refusedAddressCount = 0;
 
@@ -46,7 +46,7 @@ export class Targets {
     return this.#all.size >= TARGETS_MAX;
   }
 
-  /** How many have a node id. */
+  /** The number of targets with a known node id. */
   get nodeCount(): number {
     return this.#byNode.size;
   }
@@ -63,14 +63,16 @@ export class Targets {
     return this.#all;
   }
 
-  /** Those whose node id is known. */
+  /** The targets with a known node id. */
   nodes(): Iterable<Target> {
     return this.#byNode.values();
   }
 
-  // ---------------------------------------------------------------- coming and going
+  // ---------------------------------------------------------------- adding and removing
 
-  /** A new target, for which there may have to be made room; undefined when there is none. `node`: null for a URL to join. */
+  /**
+   * Adds a target, evicting another if necessary. Returns undefined if there is no room. `node` is null for a join URL.
+   */
   add(node: string | null): Target | undefined {
     if (this.isFull && !this.makeRoom()) {
       this.refusedCount++;
@@ -83,8 +85,8 @@ export class Targets {
   }
 
   /**
-   * What only an announcement vouches for goes first. Then a doubtful member, the one that has failed most, and at least
-   * `failuresMin` times.
+   * Evicts one target and returns whether it could. It prefers a target known only from an announcement. Otherwise it
+   * evicts the doubtful member with the most failures, if that has at least `failuresMin`.
    */
   makeRoom(failuresMin = 1): boolean {
     let worst: Target | undefined;
@@ -102,23 +104,23 @@ export class Targets {
     return worst !== undefined;
   }
 
-  /** Notes what `source` says of a node. Undefined when it says nothing new of use: no room, or it is this node. */
+  /** Records a node's addresses from `source`. Returns undefined if the table is full or `node` is this node. */
   name(node: string, source: AddressSource, addresses: readonly string[]): Target | undefined {
     if (node === this.#parts.self()) return undefined;
     const known = this.#byNode.get(node);
-    // A flood of announcements does not push out others that were announced.
+    // A flood of announcements must not evict nodes that were announced earlier.
     if (known === undefined && source === 'sighting' && this.isFull) {
       this.refusedCount++;
       return undefined;
     }
     const target = known ?? this.add(node);
     const isNew = target?.book.set(source, this.#urls(addresses)) ?? false;
-    // New addresses belong to the round under way. For one that waits they are news.
+    // A dial round in progress picks up new addresses. A waiting target must be woken.
     if (isNew && target?.phase.type === 'waiting') this.#parts.news(target);
     return target;
   }
 
-  /** `source` knows nothing of it any more. */
+  /** Removes `source` from the target, and drops the target if it has no other source. */
   withdraw(target: Target, source: AddressSource): void {
     target.book.delete(source);
     if (!target.book.isEmpty) return;
@@ -146,18 +148,18 @@ export class Targets {
     return urls;
   }
 
-  /** Where this node listens itself. */
+  /** Sets this node's listening addresses. */
   setOwn(texts: readonly string[]): void {
     this.own.set(this.#urls(texts));
   }
 
-  /** In the order of trying; without those that are this node's own or another's. */
+  /** Returns the addresses in dialling order, excluding those of this node or of a different one. */
   addressesOf(target: Target): string[] {
     const nowMs = this.#parts.timers.now();
     return target.book.candidates(nowMs, (url) => this.own.has(url, nowMs));
   }
 
-  /** The next address of this round. */
+  /** Returns the next address of the current dial round. */
   untried(target: Target): string | undefined {
     if (target.tried.size >= ADDRESSES_MAX) return undefined;
     return this.addressesOf(target).find((url) => !target.tried.has(url));

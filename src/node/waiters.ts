@@ -1,15 +1,16 @@
 /**
- * Who waits for something that comes later: to be in sync, to meet a member, to have left, an answer of the replica.
+ * A set of callers that wait for an event, such as being in sync, reaching a member or getting an answer from the
+ * replica.
  *
- * Each waits under a key, by which whoever sees the thing happen finds him. Waiting ends with that, when the time is over, when
- * the signal is aborted, or with the node (`rejectAll`): whatever is first.
+ * Each caller waits under a key, which the code that observes the event uses to resolve it. A wait ends on the event, a
+ * timeout, an aborted signal or `rejectAll`, whichever comes first.
  *
- * Always true: whoever waits no more is forgotten, with his timer and his listener.
+ * Invariant: a finished wait leaves no entry, timer or listener behind.
  */
 import type { Timer } from '../system/timers.ts';
 
 export interface WaitOptions {
-  /** ms to wait at most; default: for ever. */
+  /** Maximum wait in milliseconds. Default: no limit. */
   readonly timeoutMs?: number | undefined;
   readonly signal?: AbortSignal | undefined;
 }
@@ -26,7 +27,7 @@ export class Waiters<Key, Value = void> {
   readonly #waiters = new Map<Key, Waiter<Value>>();
   readonly #aborted: ((key: Key) => void) | undefined;
 
-  /** `aborted`: told of whom a signal has ended, before he hears of it. */
+  /** `aborted` is called with the key of an aborted wait, before that wait rejects. */
   constructor(aborted?: (key: Key) => void) {
     this.#aborted = aborted;
   }
@@ -35,14 +36,14 @@ export class Waiters<Key, Value = void> {
     return this.#waiters.size;
   }
 
-  /** What is waited for. Settling some of it meanwhile is fine. */
+  /** The keys being waited for. It is safe to settle waits while iterating. */
   keys(): Iterable<Key> {
     return this.#waiters.keys();
   }
 
   /**
-   * Waits under `key`, as the only one. Throws the signal's reason if it is aborted already, and rejects with it later. Rejects
-   * with what `tooLate` returns when the time is over.
+   * Waits under `key`, which must not be in use. Throws the signal's reason if it is already aborted, and rejects with
+   * it on a later abort. Rejects with the result of `tooLate` on timeout.
    */
   wait(key: Key, { timeoutMs, signal }: WaitOptions, tooLate?: () => Error): Promise<Value> {
     signal?.throwIfAborted();
@@ -57,7 +58,7 @@ export class Waiters<Key, Value = void> {
     });
   }
 
-  /** It has happened. Nothing to do when nobody waits for it any more. */
+  /** Resolves the wait under `key`, if there is one. */
   resolve(key: Key, value: Value): void {
     this.#take(key)?.resolve(value);
   }
@@ -66,7 +67,7 @@ export class Waiters<Key, Value = void> {
     for (const key of this.#waiters.keys()) this.resolve(key, value);
   }
 
-  /** It will not happen. */
+  /** Rejects all waits. */
   rejectAll(error: Error): void {
     for (const key of this.#waiters.keys()) this.#take(key)?.reject(error);
   }
