@@ -1,73 +1,81 @@
 /**
- * The failure detector: who is alive, as far as this node can tell, and why it thinks so.
+ * The failure detector decides which peers are alive, from this node's point of view, and records why.
  *
- *              φ >= 8                    10 s more, and grounds
+ *              φ >= 8                    10 s more, and evidence
  *     alive ───────────▶ suspect ─────────────────────────────▶ down
  *       ▲                   │                                    │
  *       └───────────────────┴──── any sign of life ──────────────┘
  *
- * Two levels, since a wrong verdict costs differently: *suspect* only steers routing (ask another one first) and may be wrong
- * now and then; *down* has others take over what the peer was to hold, and must not be wrong because of a pause. Nobody is
- * forgotten by either: removing a member is an operator's act.
+ * There are two levels because mistakes have different costs. *Suspect* only affects routing (other members are asked
+ * first) and may occasionally be wrong. *Down* makes other members take over the peer's duties, so a pause must not
+ * cause it. Neither state removes a member; only an operator does that.
  *
- * Silence is measured on direct heartbeats, one a second; any other message is a sign of life too, but only heartbeats say
- * something of the rhythm. What silence means is phi.ts. Grounds for *down* are one of these:
- * - two others, not suspect themselves, suspect it too (heartbeats carry the sender's suspects);
- * - three attempts to dial it failed since its last sign of life, and none of the others says that it still hears it. Where there
- *   is no address to dial, an attempt has failed, too. So a
- *   cable that is cut in one direction, or between two of us only, ends in *suspect*: others still reach that peer.
+ * Peers send direct heartbeats once a second. Any message is a sign of life, but only heartbeats are used to estimate
+ * the interval. phi.ts turns a silence into φ. *Down* requires one of two kinds of evidence:
+ * - Two other members that are not suspect themselves also suspect the peer. Heartbeats carry the sender's suspects.
+ * - Three dials have failed since the peer's last sign of life, and no other member reports hearing it. Having no
+ *   address counts as a failed dial. A link that fails in one direction, or between only two nodes, therefore leaves
+ *   the peer *suspect*, because others still reach it.
  *
- * This node's own troubles must not convict others. Time here is *awake* time: monotonic time less what this node slept
- * through. What takes away from it, or forgives more:
- * - Lag. Ticks are due every half interval. Time between when one was due and when this object is called at last (by a tick
- *   or a message) was our own pause: it counts as silence of nobody, nor in anybody's rhythm.
- * - A tick that notices a pause judges nobody, nor does any in the next tenth of an interval: what came meanwhile lies unread
- *   in the sockets.
- * - Sleep. Wall time that ran ahead of monotonic time (which stands still while Linux sleeps), or a pause of 5 s or more: all
- *   but those that are down already are as if just heard, and have some seconds more, for connections have to be made anew.
- *   A wall clock that is set forward looks the same; so a peer is forgiven thrice in a row at most without a sign of life.
+ * This node's own stalls must not count against its peers. The detector measures *awake* time, which is monotonic time
+ * minus this node's pauses:
+ * - Lag. A tick is due every half interval. The time from then until the next call (a tick or a message) is a local
+ *   pause. It does not count toward any peer's silence or heartbeat interval.
+ * - A tick that notices a pause evaluates no peer, and neither does any tick in the next tenth of an interval. Messages
+ *   that arrived during the pause are still unread in the sockets.
+ * - Sleep. The node has slept if it paused for 5 s or more, or if the wall clock jumped ahead of the monotonic clock
+ *   (which stops while Linux sleeps). Peers that are not already down then count as just heard, and get a few seconds
+ *   of grace to reconnect. Setting the wall clock forward looks the same, so a silent peer gets this grace at most
+ *   three times in a row.
  *
- * Example, 1 s heartbeats, b crashes at 0.0, its last heartbeat came at −0.3:
+ * Example with 1 s heartbeats, where b crashes at 0.0 and its last heartbeat arrived at −0.3:
  *
  *      4.1   φ(4.4 s) = 8: suspect, "no sign of life for 4.4 s (φ 8.0); 0 of 3 others confirm; 4 failed dials"
- *      5.0   heartbeats of c and d name b too
+ *      5.0   heartbeats from c and d also list b
  *     14.1   down, "no sign of life for 14.4 s (φ 453.8); 3 of 3 others confirm; 14 failed dials"
  *
- * What it leaves to others: sending heartbeats, dialling (a suspect should be dialled, beside the link there is), who is a
- * member. Peers are what was given to `watch`; all else is ignored, so memory is bounded by the members.
+ * Other modules send heartbeats, dial (a suspect should be redialled even if it has a link) and track membership. The
+ * detector ignores peers that were not passed to `watch`, so the number of members bounds its memory.
  *
- * Sources: Hayashibara et al., *The φ accrual failure detector* (2004); Dadgar, Phillips, Currey, *Lifeguard* (2017) on a
- * node's doubts of itself. Known weakness: a node whose ticks are all late by more than a quarter of an interval convicts
- * nobody (the others do). Members must agree on the heartbeat: one that beats more slowly than interval + pause is suspected
- * again and again.
+ * Sources: Hayashibara et al., *The φ accrual failure detector* (2004); Dadgar, Phillips, Currey, *Lifeguard* (2017),
+ * on local health awareness.
+ *
+ * Limitations: a node whose ticks are all more than a quarter of an interval late never suspects a peer, though other
+ * nodes do. Members must agree on the heartbeat interval: one whose heartbeats are more than interval + pause apart is
+ * suspected repeatedly.
  */
 import type { Now, PeerState } from '../protocol/terms.ts';
 import { HearsayError } from '../../crdts/error.ts';
 import { HeartbeatWindow, zOf } from './phi.ts';
 
-/** Seconds, and counts. One choice for the whole cluster. */
+/** Failure detector settings. Durations are in seconds. Use the same settings on every member. */
 export interface DetectorOptions {
-  /** Between heartbeats. Shorter finds failures sooner, at the price of a message a heartbeat to every member. */
+  /** The heartbeat interval. A shorter one detects failures sooner, but each heartbeat costs one message per member. */
   readonly heartbeatS: number;
-  /** Each interval is drawn from ± this part of it, so that a cluster's heartbeats do not fall into step. */
+  /** Each interval varies randomly by up to ± this fraction, so that members' heartbeats do not synchronise. */
   readonly heartbeatJitter: number;
-  /** How many intervals are remembered of each peer. Fewer adapt sooner, and are fooled sooner. */
+  /** How many intervals to remember per peer. A smaller window adapts faster but is easier to mislead. */
   readonly window: number;
-  /** Below it no rhythm counts as regular. With φ 8, each 0.1 s is 0.56 s of patience. */
+  /** The minimum standard deviation of the intervals. At φ 8, each 0.1 s delays suspicion by 0.56 s. */
   readonly deviationMinS: number;
-  /** A silence that is nothing unusual, on top of the rhythm: garbage collection, radios that sleep, a segment lost thrice. */
+  /**
+   * Extra silence that counts as normal, to allow for garbage collection, Wi-Fi power saving or a TCP segment lost
+   * three times.
+   */
   readonly pauseS: number;
-  /** From which φ on a peer is suspect. Each 1 more is a tenth of the wrong suspicions, and about 0.05 s in `lan`. */
+  /**
+   * The φ at which a peer becomes suspect. Adding 1 cuts false suspicions to a tenth and adds about 0.05 s with `lan`.
+   */
   readonly suspectPhi: number;
-  /** From *suspect* to *down*. What takes over a peer's duties costs more than waiting does. */
+  /** The minimum time from *suspect* to *down*. Taking over a peer's duties costs more than waiting. */
   readonly downAfterS: number;
-  /** So many others have to suspect it too. */
+  /** How many other members must also suspect a peer to mark it down. */
   readonly confirmationsMin: number;
-  /** Or so many attempts to dial it have failed. */
+  /** Alternatively, how many dials to the peer must fail. */
   readonly dialFailuresMin: number;
-  /** A pause of this node, or a jump of its wall clock, of so long was a sleep. */
+  /** A local pause or wall-clock jump of at least this length counts as sleep. */
   readonly sleepS: number;
-  /** After a sleep: how long nobody's silence counts. About what a laptop's radio needs to find its network. */
+  /** How long to ignore silence after sleep: about the time a laptop needs to rejoin its Wi-Fi network. */
   readonly wakeGraceS: number;
 }
 
@@ -88,13 +96,13 @@ const lan: DetectorOptions = {
 export const DETECTOR_PRESETS = {
   /** Suspect after 4.4 s of silence, down after 14.4 s. */
   lan,
-  /** 1.6 s and 6.6 s: for machines that never pause for a second. */
+  /** Suspect after 1.6 s, down after 6.6 s. For machines that never pause for a second. */
   fast: { ...lan, heartbeatS: 0.25, deviationMinS: 0.0625, pauseS: 1, downAfterS: 5 },
-  /** 10.8 s and 40.8 s: for links that lose packets and members that are far away. */
+  /** Suspect after 10.8 s, down after 40.8 s. For lossy links and distant members. */
   wan: { ...lan, heartbeatS: 2, deviationMinS: 0.5, pauseS: 6, downAfterS: 30, sleepS: 15, wakeGraceS: 10 },
 } as const satisfies Record<string, DetectorOptions>;
 
-/** What each value may be. Those of seconds keep sums of squares of milliseconds exact (phi.ts). */
+/** The allowed range of each option. The limits on durations keep sums of squared milliseconds exact (phi.ts). */
 const RANGES: { readonly [Name in keyof DetectorOptions]: readonly [least: number, most: number] } = {
   heartbeatS: [0.01, 60],
   heartbeatJitter: [0, 0.5],
@@ -109,15 +117,15 @@ const RANGES: { readonly [Name in keyof DetectorOptions]: readonly [least: numbe
   wakeGraceS: [0, 3_600],
 };
 
-/** A preset, or single values over those of `lan`. Throws `InvalidOption`. */
+/** Resolves a preset name, or individual values that override `lan`. Throws `InvalidOption`. */
 export function detectorOptions(given: keyof typeof DETECTOR_PRESETS | Partial<DetectorOptions>): DetectorOptions {
   if (typeof given === 'string' && Object.hasOwn(DETECTOR_PRESETS, given)) return DETECTOR_PRESETS[given];
   if (typeof given !== 'object' || given === null) {
-    throw invalid('detector', `${Object.keys(DETECTOR_PRESETS).join(', ')}, or an object`);
+    throw invalid('detector', `${Object.keys(DETECTOR_PRESETS).join(', ')} or an object`);
   }
   for (const [name, value] of Object.entries(given)) {
     if (!Object.hasOwn(RANGES, name)) {
-      throw invalid(`detector.${name}`, `left out: there are ${Object.keys(RANGES).join(', ')}`);
+      throw invalid(`detector.${name}`, `omitted. Valid options: ${Object.keys(RANGES).join(', ')}`);
     }
     const [least, most] = RANGES[name as keyof DetectorOptions];
     const isPossible = typeof value === 'number' && value >= least && value <= most;
@@ -130,9 +138,9 @@ export function detectorOptions(given: keyof typeof DETECTOR_PRESETS | Partial<D
 }
 
 const invalid = (option: string, expected: string): HearsayError =>
-  new HearsayError('InvalidOption', `the option ${option} must be ${expected}`, { option });
+  new HearsayError('InvalidOption', `Option ${option} must be ${expected}.`, { option });
 
-/** ms until the next heartbeat is to be sent. `luck`: 0 <= luck < 1. */
+/** Returns the delay until the next heartbeat. Requires 0 <= `randomness` < 1. */
 export const heartbeatDelayMs = ({ heartbeatS, heartbeatJitter }: DetectorOptions, randomness: number): number =>
   1_000 * heartbeatS * (1 + heartbeatJitter * (2 * randomness - 1));
 
@@ -141,69 +149,81 @@ export interface PeerStatus {
   readonly state: PeerState;
   /** How many seconds it has been in that state. */
   readonly sinceS: number;
-  /** φ of `silenceS`. */
+  /** The φ value of `silenceS`. */
   readonly phi: number;
-  /** Seconds without a sign of life, less this node's own pauses; 0 during the grace after a sleep. */
+  /** Seconds without a sign of life, excluding this node's own pauses. 0 during the grace period after sleep. */
   readonly silenceS: number;
-  /** The silence that makes, or made, it suspect. */
+  /** The length of silence at which the peer becomes suspect. */
   readonly suspectAtS: number;
-  /** Whether there was any sign of life since it is watched. */
+  /** Whether there has been any sign of life since watching began. */
   readonly isHeard: boolean;
-  /** Its last heartbeat named this node among its suspects: it does not hear us, though we hear it. */
+  /** True if the peer's last heartbeat listed this node as a suspect: we hear it, but it does not hear us. */
   readonly isDeaf: boolean;
-  /** How many others there are, and which of them confirm the suspicion, or say that they hear the peer. Empty while it is alive. */
+  /**
+   * The number of other peers, those that confirm the suspicion, and those that still hear the peer. The lists are
+   * empty while it is alive.
+   */
   readonly others: number;
   readonly confirming: readonly string[];
   readonly hearing: readonly string[];
-  /** Attempts to dial it that failed since its last sign of life. */
+  /** Failed dials since the peer's last sign of life. */
   readonly dialFailures: number;
-  /** What the verdict *down* rested on, as it was then; null in any other state. */
+  /** The evidence at the time the peer was marked down. Null in other states. */
   readonly grounds: Grounds | null;
-  /** All this in a sentence, for people. May be reworded at any time. */
+  /** A human-readable summary. The wording may change. */
   readonly reason: string;
 }
 
 export interface Grounds {
   readonly others: number;
-  /** Who confirmed; if that were too few, nobody heard the peer, and so many attempts to dial it had failed. */
+  /**
+   * The members that confirmed. If they are too few, the peer was marked down because dials failed and no member heard
+   * it.
+   */
   readonly confirming: readonly string[];
   readonly dialFailures: number;
 }
 
-/** The peer is in another state than the last tick said. */
+/** A change in a peer's state since the last tick. */
 export interface LivenessState extends PeerStatus {
   readonly before: PeerState;
 }
 
-/** Of an interval: how often ticks are due, how soon after a pause, and how late one must be to judge nobody. */
+/**
+ * As fractions of the heartbeat interval: the tick period, the delay of the tick after a pause, and the lateness that
+ * counts as a pause.
+ */
 const TICK = 1 / 2;
 const TICK_AFTER_PAUSE = 1 / 10;
 const PAUSE = 1 / 4;
-/** How often in a row a sleep of ours forgives a peer that gives no sign of life. */
+/** How many consecutive local sleeps can excuse a silent peer. */
 const GRACES_MAX = 3;
-/** A counter for people; what counts is reached long before. */
+/** Caps a counter that is only displayed. The threshold that matters is far lower. */
 const DIAL_FAILURES_MAX = 1_000_000;
-/** Timers fire this much too early at times, and times are rounded. Without it a tick would find its reason not quite there yet. */
+/**
+ * Timers can fire this much early, and times are rounded. Without this margin, a tick could just miss the deadline it
+ * was set for.
+ */
 const ROUNDING_MS = 0.5;
 
-/** Times are awake ms. */
+/** All times are in awake milliseconds. */
 interface Peer {
   readonly window: HeartbeatWindow;
   state: PeerState;
   sinceMs: number;
-  /** When the suspicion began that led to this state, unless it is alive. */
+  /** When the current suspicion began. Meaningless while the peer is alive. */
   suspectedMs: number;
   grounds: Grounds | null;
-  /** What the last tick told. */
+  /** The state that the last tick reported. */
   told: PeerState;
   isHeard: boolean;
-  /** The last sign of life. Ahead of now: grace. */
+  /** The time of the last sign of life. It is in the future during a grace period. */
   signMs: number;
-  /** The last heartbeat; null: the next one begins an interval and ends none. */
+  /** The time of the last heartbeat. Null if the next heartbeat should not be measured as an interval. */
   heartbeatMs: number | null;
   dialFailures: number;
   gracesInRow: number;
-  /** Whom it said last that it suspects, among those we watch and ourselves, and when. */
+  /** The peer's last reported suspects, limited to watched peers and this node, and the time of the report. */
   report: { readonly suspects: ReadonlySet<string>; readonly atMs: number } | null;
 }
 
@@ -218,17 +238,17 @@ export class FailureDetector {
   readonly #intervalMs: number;
   readonly #suspectZ: number;
   readonly #peers = new Map<string, Peer>();
-  /** Monotonic ms. It may go on while the machine sleeps, or not; it never goes back here. */
+  /** Monotonic time, which never decreases here. It may or may not advance while the machine sleeps. */
   #nowMs = Number.NEGATIVE_INFINITY;
   #dueMs = Number.POSITIVE_INFINITY;
   #pausedMs = 0;
   #pausedSinceTickMs = 0;
-  /** After a pause: ticks before it judge nobody. */
+  /** After a pause, ticks before this time evaluate no peer. */
   #judgeFromMs = Number.NEGATIVE_INFINITY;
-  /** Wall time less monotonic time at the last tick. */
+  /** Wall-clock time minus monotonic time at the last tick. */
   #wallAheadMs: number | null = null;
 
-  /** `self`: the node id of this node, as peers' suspicions name it. `options`: checked already. */
+  /** `self` is this node's id. `options` must already be validated. */
   constructor(self: string, options: DetectorOptions = lan) {
     this.#self = self;
     this.#options = options;
@@ -236,12 +256,14 @@ export class FailureDetector {
     this.#suspectZ = zOf(options.suspectPhi);
   }
 
-  /** How long this node itself was late, in all: its own pauses and its event loop's lag, as ticks saw them. */
+  /** The total length of this node's own pauses and event loop lag, as observed by ticks. */
   get pausedMs(): number {
     return this.#pausedMs;
   }
 
-  /** From now on silence of this peer counts, whether or not it was ever heard. Watching it already: nothing changes. */
+  /**
+   * Starts counting the peer's silence, even if it has never been heard. Does nothing if the peer is already watched.
+   */
   watch(id: string, nowMs: number): void {
     this.#advance(nowMs);
     if (id === this.#self || this.#peers.has(id)) return;
@@ -267,15 +289,15 @@ export class FailureDetector {
     });
   }
 
-  /** It left or was removed. No verdict follows. */
+  /** Stops watching a peer that left or was removed. No state change is reported. */
   forget(id: string): void {
     if (!this.#peers.delete(id) || this.#peers.size > 0) return;
-    // Nobody to judge, no ticks: their absence is no pause, nor what the wall clock does meanwhile a sleep.
+    // Without peers there are no ticks. The gap must not count as a pause, nor a wall-clock change as sleep.
     this.#dueMs = Number.POSITIVE_INFINITY;
     this.#wallAheadMs = null;
   }
 
-  /** A heartbeat, directly from this peer. */
+  /** Records a heartbeat received directly from the peer. */
   heartbeat(id: string, nowMs: number): void {
     this.#advance(nowMs);
     const peer = this.#peers.get(id);
@@ -285,7 +307,7 @@ export class FailureDetector {
     this.#sign(peer);
   }
 
-  /** Any other message, directly from this peer. */
+  /** Records any other message received directly from the peer. */
   heard(id: string, nowMs: number): void {
     this.#advance(nowMs);
     const peer = this.#peers.get(id);
@@ -293,8 +315,8 @@ export class FailureDetector {
   }
 
   /**
-   * A connection to or from this peer was made, and it has proved who it is. `isNewRun`: by a process that has started
-   * since it was last heard; its rhythm is learned anew.
+   * Records a new authenticated connection to or from the peer. `isNewRun` means that the peer has restarted since it
+   * was last heard, which resets its interval statistics.
    */
   reconnected(id: string, nowMs: number, isNewRun = false): void {
     this.#advance(nowMs);
@@ -308,19 +330,19 @@ export class FailureDetector {
     this.#sign(peer);
   }
 
-  /** An attempt to dial this peer failed, at whatever step. */
+  /** Records a dial to the peer that failed at any stage. */
   dialFailed(id: string, nowMs: number): void {
     this.#advance(nowMs);
     const peer = this.#peers.get(id);
     if (peer !== undefined) peer.dialFailures = Math.min(peer.dialFailures + 1, DIAL_FAILURES_MAX);
   }
 
-  /** What a heartbeat of `reporter` says: these it suspects, or holds for down; all others it hears. */
+  /** Records the peers that `reporter` considers suspect or down, from its heartbeat. It hears all others. */
   suspectedBy(reporter: string, suspects: ReadonlySet<string>, nowMs: number): void {
     this.#advance(nowMs);
     const peer = this.#peers.get(reporter);
     if (peer === undefined) return;
-    // Our own ids, looked up in the peer's: what it says of strangers is not kept.
+    // Keep only ids that this detector knows, so that the report's size is bounded.
     const known = new Set<string>();
     if (suspects.has(this.#self)) known.add(this.#self);
     if (suspects.size > 0) for (const id of this.#peers.keys()) if (suspects.has(id)) known.add(id);
@@ -328,8 +350,8 @@ export class FailureDetector {
   }
 
   /**
-   * Lets time pass, judges, and returns whose state is another than at the last tick. Call at `nextMs` at the latest; earlier
-   * and more often is fine. Call it after the messages that lie ready (a timer, then setImmediate), not before.
+   * Advances time, evaluates all peers and returns those whose state changed since the last tick. Call it no later than
+   * `nextMs`; extra calls are harmless. Call it after handling pending messages (a timer, then setImmediate).
    */
   tick({ monoMs, wallMs }: Now): LivenessState[] {
     this.#advance(monoMs);
@@ -350,30 +372,30 @@ export class FailureDetector {
     return liveness;
   }
 
-  /** The monotonic time at which `tick` has something to do; Infinity while nobody is watched. */
+  /** Returns the monotonic time at which `tick` next has work, or Infinity if no peer is watched. */
   nextMs(): number {
     let nextMs = this.#dueMs;
     for (const peer of this.#peers.values()) {
       if (peer.state !== peer.told) return this.#nowMs;
       if (peer.state === 'alive') nextMs = Math.min(nextMs, this.#pausedMs + this.#suspectMs(peer));
-      // A suspect whose time is over waits for evidence: the regular tick looks.
+      // A suspect past its deadline is waiting for evidence, which the regular tick checks.
       const downMs = this.#pausedMs + this.#downMs(peer);
       if (peer.state === 'suspect' && downMs > this.#nowMs) nextMs = Math.min(nextMs, downMs);
     }
-    // Whose time came in a pause of ours waits until what lay in the sockets has been read.
+    // A deadline that passed during a local pause waits until the sockets have been read.
     return Math.max(nextMs, Math.min(this.#judgeFromMs, this.#dueMs));
   }
 
-  /** null: not watched. */
+  /** Returns null if the peer is not watched. */
   statusOf(id: string, nowMs: number): PeerStatus | null {
     const peer = this.#peers.get(id);
     if (peer === undefined) return null;
-    // Without changing anything: what lies behind the time a tick was due is no silence, as in #advance.
+    // Like #advance, but without changing state: time after a tick was due does not count as silence.
     const countedMs = Math.min(Math.max(nowMs, this.#nowMs), this.#dueMs);
     return this.#statusOf(id, peer, countedMs - this.#pausedMs);
   }
 
-  /** Who is suspect or down: what heartbeats tell. */
+  /** Returns the peers that are suspect or down, for inclusion in heartbeats. */
   suspects(): string[] {
     return Array.from(this.#peers)
       .filter(([, { state }]) => state !== 'alive')
@@ -384,7 +406,9 @@ export class FailureDetector {
     return this.#nowMs - this.#pausedMs;
   }
 
-  /** Every call begins here, so that a message that is handled before a late tick does not count our pause as its sender's. */
+  /**
+   * Every update starts here, so that a message handled before a late tick does not attribute our pause to its sender.
+   */
   #advance(nowMs: number): void {
     this.#nowMs = Math.max(this.#nowMs, nowMs);
     const lateMs = this.#nowMs - this.#dueMs;
@@ -437,7 +461,7 @@ export class FailureDetector {
       peer.grounds = this.#groundsAgainst(id, peer);
       if (peer.grounds === null) return;
       this.#enter(peer, 'down');
-      // The next heartbeat is no measure of its rhythm.
+      // The gap before the next heartbeat is not a normal interval.
       peer.heartbeatMs = null;
     }
   }
@@ -460,8 +484,8 @@ export class FailureDetector {
   }
 
   /**
-   * What the others say, each in its last heartbeat, if that came since the suspicion began, and so lately that its sender is
-   * not suspect itself. Who does not hear us either is deaf, and confirms nothing.
+   * Collects evidence from the other peers' last heartbeats. A heartbeat counts if it arrived after the suspicion began
+   * and is so recent that its sender is not suspect. A peer that also suspects this node is deaf and cannot confirm.
    */
   #evidenceOn(id: string, peer: Peer, awakeMs: number): Evidence {
     const confirming: string[] = [];
@@ -498,7 +522,7 @@ export class FailureDetector {
   }
 }
 
-/** `graceS`: what is left of the grace after a sleep. */
+/** `graceS` is the remaining grace period after sleep. */
 function reasonOf(status: Omit<PeerStatus, 'reason'>, graceS: number): string {
   const { state, sinceS, phi, silenceS, isHeard, isDeaf, hearing, grounds } = status;
   const seconds = `${silenceS.toFixed(1)} s`;

@@ -1,24 +1,28 @@
 /**
- * What a leaf may do: what a member sends to it, takes from it, and believes of what it says.
+ * Authorisation for leaves: what a member sends to a leaf, accepts from it, and trusts in its claims.
  *
- * A leaf holds a token and may be anybody's. Of what it is refused some would be nonsense, and some would reach far: a
- * complete for another's actor makes a member believe that it has what it never got, a floor that is too high makes every
- * round slow, a node record of a member's id turns its links away. So a member takes from a leaf:
+ * A leaf holds only a token and is untrusted. Some invalid input would do wide harm. A `complete` for another node's
+ * actor makes a member believe it has events that it never received. A GC watermark that is too high forces full
+ * anti-entropy rounds. A node record with a member's id gets that member's links refused. A member therefore accepts
+ * only the following from a leaf:
  *
- * - records under the prefixes of its token, if that is one for writing; its own node record, which must say that it is a
- *   leaf and name no actor of another node; and what it remembers of its own operations, if it may write. Of others'
- *   operations it knows nothing, so its clock removes none of them, and what it named itself counts at itself alone;
- * - completes and floors of its own actors alone, by that node record;
- * - what is *alive*, of those same paths; of all others what it says counts as not said. A leaf's clock is true for its
- *   prefixes only, so an honest one cannot know what to leave out.
+ * - Records under the token's prefixes, if the token allows writing.
+ * - The leaf's own node record, which must declare it a leaf and list no other node's actor.
+ * - Records of its own operation ids, if it may write. A leaf knows nothing of other nodes' operations, so its clock
+ *   removes none of them, and its own ids apply only on that leaf.
+ * - `complete` messages and GC watermarks for its own actors, as listed in its node record.
+ * - `alive` claims for those same paths. Claims about other paths are ignored: a leaf's clock is accurate only for its
+ *   prefixes, so even an honest leaf cannot know what to omit.
  *
- * It is sent what lies under its prefixes, and who the members are (node and removal records); of the store's other records its
- * own node record alone. Of other leaves it hears nothing: each visit to a web page may be one, and they are many.
+ * A leaf receives the records under its prefixes, the node and removal records of members, and its own node record. It
+ * receives nothing about other leaves, because every visit to a web page can create one.
  *
- * Anything else ends the link with `NotPermitted`. A leaf without a token (a cluster without a key) has the widest grant.
+ * Any other input closes the link with `NotPermitted`. In a cluster without a key, a leaf has no token and gets the
+ * widest grant.
  *
- * Known weakness: a leaf hands on what others wrote under its prefixes, since it may be the last that has it. So one that
- * lies can put other contents behind a dot that a member has not got yet, and that event is lost to the members it lied to.
+ * Limitation: a leaf forwards other nodes' writes under its prefixes, because it may hold the last copy. A malicious
+ * leaf can therefore attach different contents to a dot that a member has not received yet. That member then never gets
+ * the real event.
  */
 import type { Role } from '../protocol/terms.ts';
 import { Clock, type DotSet } from '../../crdts/clock.ts';
@@ -31,47 +35,49 @@ import { type Identity, NODES, pathOfNode, readRecord, REMOVALS } from './identi
 
 /** The claims of a token. */
 export interface Grant {
-  /** 16 hexadecimal digits; by it a token is revoked. */
+  /** 16 hexadecimal digits. Used to revoke the token. */
   readonly id: string;
-  /** `admin` is `write` here: what it may besides, it may over HTTP. */
+  /** For sync, `admin` is the same as `write`. Its extra rights apply only to the HTTP API. */
   readonly mode: 'read' | 'write' | 'admin';
-  /** Of keys; the empty prefix is everything. */
+  /** Key prefixes. The empty prefix covers all keys. */
   readonly prefixes: readonly string[];
-  /** Wall time; null: never. */
+  /** The expiry as wall-clock time, or null if the token never expires. */
   readonly expiresMs: number | null;
 }
 
-/** What a peer has proven before its hello. */
+/** A peer's identity, authenticated before its hello. */
 export interface Proven {
   /** 32 hexadecimal digits. */
   readonly node: string;
   readonly role: Role;
-  /** Of a leaf, if it has a token. */
+  /** The leaf's grant, if it has a token. */
   readonly grant?: Grant | undefined;
 }
 
-/** What nodes remember of operations, so that a retry does nothing twice. Of a leaf's own alone does it hold any. */
+/** The prefix of operation id records, which make retries idempotent. A leaf holds only its own. */
 export const OPERATIONS: Path = `${SYSTEM}o`;
 
 const isWhoIsWho = (path: Path): boolean => path.startsWith(NODES) || path.startsWith(REMOVALS);
 
-/** What a leaf may hold of the store's own records. */
+/** True for the system records that a leaf may hold. */
 export const isForLeaves = (path: Path): boolean => isWhoIsWho(path) || path.startsWith(OPERATIONS);
 
-/** True when a leaf may write at a user's path. */
+/** True if the grant allows writing at a user path. */
 export function permits({ mode, prefixes }: Grant, path: Path): boolean {
   return mode !== 'read' && isUnder(prefixes.map(keysPrefix), path);
 }
 
-/** Of the keys that it is for; null: all. */
+/** Returns the key prefixes that the grant covers, or null for all keys. */
 export const prefixesOf = (grant: Grant | undefined): Prefixes =>
   grant === undefined || grant.prefixes.includes('') ? null : grant.prefixes;
 
-/** Before a leaf is to hold these keys: members would send it away for asking. Throws `NotPermitted`. */
+/**
+ * Checks that a leaf's grant covers `prefixes`, because members would otherwise refuse the leaf. Throws `NotPermitted`.
+ */
 export function checkHeld(grant: Grant | undefined, prefixes: readonly string[]): void {
   const others = prefixes.filter((prefix) => !holdsAll(prefixesOf(grant), [prefix]));
   if (others.length === 0) return;
-  const text = `the token of this leaf does not cover the prefix ${JSON.stringify(others[0])}: ask for one that does`;
+  const text = `This leaf's token does not cover the prefix ${JSON.stringify(others[0])}. Ask for one that does.`;
   throw new HearsayError('NotPermitted', text, { prefixes: others, granted: grant?.prefixes });
 }
 
@@ -81,7 +87,7 @@ export class LeafRights {
   readonly grant: Grant | null;
   #node: string;
   readonly #identity: Identity;
-  /** As prefixes of paths; null: all keys. */
+  /** The granted prefixes as paths, or null for all keys. */
   readonly #prefixes: readonly Path[] | null;
   readonly #mayWrite: boolean;
 
@@ -93,12 +99,12 @@ export class LeafRights {
     this.#mayWrite = grant === null || grant.mode !== 'read';
   }
 
-  /** It goes on as another node, whose seat it was given. */
+  /** Switches to the node id of a reusable writer id that the leaf was given. */
   becomes(node: string): void {
     this.#node = node;
   }
 
-  /** Of path prefixes that the leaf asks for (null: everything): whether all lie within its grant. */
+  /** Whether the grant covers all path prefixes that the leaf requests. Null requests everything. */
   covers(interests: readonly Path[] | null): boolean {
     if (this.#prefixes === null) return true;
     const prefixes = this.#prefixes;
@@ -114,13 +120,13 @@ export class LeafRights {
     return node !== this.#node && this.#identity.nodes().get(node)?.entry.role === 'leaf';
   }
 
-  /** What it says of a path counts: what is alive there, and what is not. */
+  /** Whether the leaf's claims about which dots are alive at `path` are trusted. */
   maySpeakOf(path: Path): boolean {
     if (path.startsWith(SYSTEM)) return path === pathOfNode(this.#node);
     return this.#mayWrite && this.mayRead(path);
   }
 
-  /** False of what a leaf that may only read remembers of operations: it has done none, and could fill every disk. */
+  /** False for operation records from a read-only leaf, which has no operations and could otherwise fill every disk. */
   mayKeep(path: Path): boolean {
     return this.#mayWrite || !path.startsWith(OPERATIONS);
   }
@@ -132,12 +138,15 @@ export class LeafRights {
       ? entries.every((entry) => entry.kind === 'omitted' || this.#mayBeOwn(entry.actor))
       : this.maySpeakOf(path) && (path !== pathOfNode(this.#node) || entries.every((entry) => this.#isOwnWord(entry)));
     if (!isFine) throw notPermitted('a record outside its grant');
-    // ⚑ leaf-grant: before it is taken. With the last event that there can be, this member could write no more.
-    if (entries.some((entry) => this.#identity.isForged(entry)))
-      throw notPermitted('what only this node can have written');
+    // ⚑ leaf-grant: check before applying. A forged event with the highest possible number would stop this member from
+    // writing.
+    if (entries.some((entry) => this.#identity.isForged(entry))) throw notPermitted("a forgery of this node's events");
   }
 
-  /** A version of its node record, without end: that it is a leaf, written under an actor that is named in it, as no other node's is. */
+  /**
+   * True for a valid version of the leaf's node record. It must not expire, must declare the role leaf, must list the
+   * actor that wrote it, and must list no other node's actor.
+   */
   #isOwnWord(entry: Entry): boolean {
     if (entry.kind === 'omitted') return true;
     const record = entry.kind === 'live' ? readRecord(this.#node, entry.body) : null;
@@ -155,12 +164,12 @@ export class LeafRights {
     return node === null || node === this.#node;
   }
 
-  /** It may complete these actors. Throws `NotPermitted`. */
+  /** Checks that all actors in `clock` are the leaf's own, so that it may complete them. Throws `NotPermitted`. */
   checkOwn(clock: Clock): void {
     for (const actor of clock.actors()) if (!this.#isOwn(actor)) throw notPermitted('a round for another node');
   }
 
-  /** Of a clock that it told, what it is the one to tell. */
+  /** Returns the part of an advertised clock that belongs to the leaf's own actors. */
   ownOf(clock: Clock): Clock {
     const own = new Clock();
     clock.forEach((actor, from, to) => {
@@ -169,7 +178,7 @@ export class LeafRights {
     return own;
   }
 
-  /** As `ownOf`, of what is no more than looked up. */
+  /** Like `ownOf`, for a set that only supports lookups. */
   ownIn(clock: DotSet): DotSet {
     return { has: (actor, n) => this.#isOwn(actor) && clock.has(actor, n) };
   }
@@ -179,6 +188,6 @@ export class LeafRights {
   }
 }
 
-/** For a message that no leaf has any business to send, too. */
+/** Also used for messages that no leaf may send. */
 export const notPermitted = (what: string): HearsayError =>
-  new HearsayError('NotPermitted', `a leaf sent ${what}: its token, if it has one, does not reach so far`);
+  new HearsayError('NotPermitted', `Not permitted: a leaf sent ${what}.`);

@@ -1,15 +1,15 @@
 /**
- * Who is who: this node's id and cluster, and which node stands behind an actor.
+ * Identity: this node's id and cluster, and the node behind each actor.
  *
- * Every run of a process writes under a new random actor, so that no restored backup, cloned directory or lost tail can
- * name two events alike. Who those actors were is itself replicated data: one record per node, under a system path, that
- * the node writes as the first event of each new actor. It lists the node's actors with when they began and where they
- * ended. From it every replica knows the members, where they can be reached (src/cluster/membership.ts), names for people,
- * and which actors can write no more. Earlier actors of which nothing is left are dropped from the list, but for a few.
- * That an operator removed a node is a record of its own, which any member may write and nobody takes back.
+ * Every run of a process writes under a new random actor, so that a restored backup, a cloned directory or a truncated
+ * log cannot reuse a dot. The mapping from actors to nodes is replicated data. Each node has one record under a system
+ * path, and writes it as the first event of each new actor. The record lists the node's actors with their start times
+ * and last events. From these records every replica learns the members, their addresses (src/cluster/membership.ts),
+ * their display names, and which actors have ended. Old actors with no remaining data are dropped from the list, except
+ * for the latest few. The removal of a node is a separate record, which any member may write and which is never undone.
  *
- * A node that had left, or was removed and came back under a new id, is *returning*: nobody waited for it meanwhile, so it
- * first brings itself up to a current member before it sends anything to anyone.
+ * A node that left, or was removed and came back under a new id, is *returning*. The cluster did not wait for it in the
+ * meantime, so it must catch up with a current member before it sends anything.
  */
 import { type Role, hex, unhex } from '../protocol/terms.ts';
 import { Reader, Writer } from '../../crdts/bytes.ts';
@@ -39,11 +39,13 @@ import type { Value } from '../../crdts/value.ts';
 export interface Run {
   readonly actor: Actor;
   readonly sinceMs: number;
-  /** The last event, as its node knew when it began the next run; 0: this run goes on, for all that is known. */
+  /**
+   * The run's last event number, as known when the node started its next run. 0 if the run is not known to have ended.
+   */
   readonly ended: number;
 }
 
-/** Who a leaf writes as. */
+/** The node id and actor under which a leaf writes. */
 export interface WriterId {
   /** 32 hexadecimal digits. */
   readonly node: string;
@@ -56,53 +58,59 @@ export interface NodeRecord {
   readonly runs: readonly Run[];
 }
 
-/** Earlier runs that stay listed although nothing of theirs is left: enough to answer "who was that" for a while. */
+/** How many earlier runs stay listed after their data is gone, so that recent actors can still be identified. */
 const EMPTY_RUNS_MAX = 16;
 
-/** Ghosts that are looked at for marks when runs are forgotten. A run that is named by a mark beyond leaves that mark for good. */
+/**
+ * How many tombstones to scan for reset tombstones when dropping runs. If an unscanned one names a dropped run, it is
+ * kept forever.
+ */
 const MARKS_READ = 1_000;
 
-/** Of a leaf: 15 bytes each. One that was started this often without ever meeting a member leaves residue there for good. */
+/**
+ * The limit for a leaf, at 15 bytes per run. A leaf that restarts this often without reaching a member leaves
+ * per-record causal contexts there permanently.
+ */
 const LEAF_RUNS_MAX = 4_096;
 
 export const IDENTITY_KEY = 'midentity';
-/** Node records and removals: each is under its prefix and the node's id. */
+/** The path prefixes of node records and removal records. The node id follows the prefix. */
 export const NODES: Path = `${SYSTEM}n`;
 export const REMOVALS: Path = `${SYSTEM}x`;
 
-/** What this node wants to say of itself. */
+/** The status and addresses that this node wants to advertise. */
 type Intent = Pick<MemberEntry, 'status' | 'addresses'>;
 
-/** What a hello says of its sender's cluster. */
+/** The cluster information in a hello. */
 export interface ClusterWord {
-  /** null: none yet. */
+  /** Null if the sender has no cluster yet. */
   readonly cluster: string | null;
-  /** Nobody else is in it. */
+  /** True if the sender is the only node in its cluster. */
   readonly isLone: boolean;
 }
 
-/** Who a replica is to be, where its store does not say. */
+/** The identity to use where the store has none saved. */
 export interface IdentityOptions {
   /**
-   * 32 hexadecimal digits: the cluster that a store of none founds, for those who share a secret to derive it from, and so
-   * need not agree. Absent: one of its own name.
+   * The id, 32 hexadecimal digits, of the cluster that a store without one founds. Nodes that share a secret derive the
+   * same id and need not negotiate. Default: the node's own id.
    */
   readonly founding?: string | undefined;
-  /** Luck for names that must never repeat: `count` random bytes. */
+  /** Returns `count` random bytes, for ids that must never repeat. */
   readonly randomBytes: (count: number) => Uint8Array;
-  /** For people; may change from run to run. At most 64 characters. */
+  /** A display name of at most 64 characters. It may change between runs. */
   readonly name: string;
-  /** The user chose `name`: the store keeps it, for `savedName`. */
+  /** True if the user chose `name`. The store then saves it for `savedName`. */
   readonly isNameGiven?: boolean | undefined;
   readonly role: Role;
   /**
-   * 32 hexadecimal digits. A store keeps its cluster; opening it for another throws `ClusterMismatch`. Absent: the
-   * store's own, or for a new store that of the first peer it meets, whether or not it has written before.
+   * The cluster id, 32 hexadecimal digits. Throws `ClusterMismatch` if the store belongs to another cluster. Default:
+   * the store's existing id. A new store adopts the id of the first peer it meets, even if it has already written data.
    */
   readonly cluster?: string | undefined;
-  /** Leaves only: the key prefixes to hold; absent: as before, and of a new store `granted`. */
+  /** Leaves only: the key prefixes to hold. Default: the previous ones, or `granted` for a new store. */
   readonly interests?: readonly string[] | undefined;
-  /** Leaves only: what its token is for; absent: all keys. */
+  /** Leaves only: the key prefixes that the token covers. Default: all keys. */
   readonly granted?: Prefixes;
 }
 
@@ -112,16 +120,16 @@ export class Identity {
   #node: string;
   #cluster: string | null;
   #interests: Prefixes;
-  /** Earlier actors of this node for which it speaks no more. */
+  /** Earlier actors of this node that it has stopped completing rounds for. */
   #disowned: ReadonlySet<Actor>;
   #nodes: Map<string, NodeRecord> | null = null;
-  /** Node records that have changed since. */
+  /** Node records that changed after `#nodes` was built. */
   readonly #changed = new Set<Path>();
   #nodeOfActor = new Map<Actor, string>();
   #intent: Intent;
-  /** Came back under a new id after it was removed, and has not caught up with a current member since. */
+  /** True if the node returned under a new id after removal and has not yet caught up with a current member. */
   #isRejoining: boolean;
-  /** A member said that this node was removed; it need not have the record of it. */
+  /** True if a member reported that this node was removed. The node may not have the removal record. */
   #isToldRemoved: boolean;
   /** The last name that the user chose. */
   readonly #givenName: string | undefined;
@@ -139,7 +147,7 @@ export class Identity {
     if (options.cluster !== undefined && this.#cluster !== options.cluster) {
       throw new HearsayError(
         'ClusterMismatch',
-        `this store belongs to cluster ${this.#cluster}, not ${options.cluster}: use another directory`,
+        `This store belongs to cluster ${this.#cluster}, not ${options.cluster}. Use another directory.`,
         {
           stored: this.#cluster,
           wanted: options.cluster,
@@ -149,7 +157,7 @@ export class Identity {
     if (role !== undefined && role !== options.role) {
       throw new HearsayError(
         'RoleChanged',
-        `this store was made as a ${role}: use another directory for a ${options.role}`,
+        `This store was created as a ${role}. Use another directory for a ${options.role}.`,
         {
           stored: role,
           wanted: options.role,
@@ -158,10 +166,9 @@ export class Identity {
     }
     const granted = options.granted ?? null;
     this.#interests = (node === undefined ? (options.interests ?? granted) : interests) ?? null;
-    // What lies here already would be asked for until a member has it, and members refuse that.
+    // The leaf would keep requesting its existing prefixes until a member has their data, and members would refuse.
     if (!holdsAll(granted, this.#interests)) {
-      const text =
-        'this store holds keys that the token is not for: use another directory, or a token for those as well';
+      const text = 'This store holds keys that the token does not cover. Use another directory or a wider token.';
       throw new HearsayError('InterestsChanged', text, { stored: this.#interests, wanted: granted });
     }
     this.#disowned = new Set(disowned === undefined ? [] : readActors(disowned));
@@ -180,18 +187,18 @@ export class Identity {
     return this.#cluster;
   }
 
-  /** The key prefixes that lie here; null: all keys. */
+  /** The key prefixes that this store holds, or null for all keys. */
   get interests(): Prefixes {
     return this.#interests;
   }
 
-  /** Of a leaf: others lie here from now on. */
+  /** Leaves only: replaces the held prefixes. */
   hold(interests: Prefixes): void {
     this.#interests = interests;
     this.#save();
   }
 
-  /** Of a leaf: what it has written until now is not its own any more. A new actor is to follow. */
+  /** Leaves only: gives up ownership of all earlier actors. The caller must start a new actor. */
   disown(): void {
     const runs = this.nodes().get(this.#node)?.runs ?? [];
     this.#disowned = new Set(runs.map(({ actor }) => actor));
@@ -207,12 +214,18 @@ export class Identity {
     this.#engine.store.put(IDENTITY_KEY, encodeValue(value));
   }
 
-  /** True while nobody else belongs to this store's cluster, as far as is known, and nobody has named it: it may join another. */
+  /**
+   * True if the cluster has no other known node and the user did not specify its id. Such a store may join another
+   * cluster.
+   */
   get isLone(): boolean {
     return this.#options.cluster === undefined && this.nodes().size <= (this.isKnown ? 1 : 0);
   }
 
-  /** What the hello says of the cluster. One that takes connections and has none founds its own, so that those who join agree. */
+  /**
+   * Returns the cluster information for the hello. A node that accepts connections and has no cluster founds one, so
+   * that all nodes that join it agree.
+   */
   introduce(isFounder: boolean): ClusterWord {
     const { founding } = this.#options;
     if (this.#cluster === null && (isFounder || founding !== undefined)) this.#belongTo(founding ?? this.#node);
@@ -220,10 +233,12 @@ export class Identity {
   }
 
   /**
-   * Whether this store and a peer are of one cluster; a lone store joins the peer's. Of two that belong to none, the lesser id
-   * founds one, which is named after it; of two that are lone, the cluster of the lesser id stays. Whose founder has moved on
-   * follows it. ⚑ anew: if our own hello does not hold any more, nothing is concluded, and the two meet again: the peer
-   * concludes from it.
+   * Decides whether this store and a peer belong to the same cluster. A lone store joins the peer's cluster. If neither
+   * has a cluster, the node with the lower id founds one with that id. If both are lone, the cluster of the lower node
+   * id wins. A node whose founder has moved to another cluster follows it.
+   *
+   * ⚑ anew: if our own hello is out of date, decide nothing and repeat the handshake, because the peer bases its
+   * decision on that hello.
    */
   agreeOnCluster(peer: ClusterWord, peerNode: string, told: ClusterWord): 'agreed' | 'other' | 'anew' | 'wait' {
     const mine = this.#cluster;
@@ -248,7 +263,7 @@ export class Identity {
     this.#save();
   }
 
-  /** This directory was cloned, and the other copy keeps the id: take a new one. */
+  /** Takes a new node id, because the directory was cloned and the other copy keeps the old one. */
   renew(): void {
     const { isReturning } = this;
     this.#node = hex(this.#options.randomBytes(16));
@@ -257,9 +272,9 @@ export class Identity {
     this.#save();
   }
 
-  /** This node was removed, and is invited back: as a new one, that brings what it holds. Throws `NotRemoved`. */
+  /** Returns to the cluster after removal, under a new id and with the existing data. Throws `NotRemoved`. */
   rejoin(): void {
-    if (!this.isRemoved) throw new HearsayError('NotRemoved', 'this node was not removed: it needs no new id', {});
+    if (!this.isRemoved) throw new HearsayError('NotRemoved', 'This node was not removed, so it needs no rejoin.', {});
     this.#isRejoining = true;
     this.#isToldRemoved = false;
     this.#node = hex(this.#options.randomBytes(16));
@@ -269,7 +284,7 @@ export class Identity {
 
   // ---------------------------------------------------------------- this node's entry
 
-  /** What the table says of this node; of one that has not said anything yet, that it is joining (a leaf: up). */
+  /** This node's entry in the membership table. Before it writes one, a member is `joining` and a leaf is `up`. */
   get self(): MemberEntry {
     const { name, role } = this.#options;
     const status = role === 'leaf' ? 'up' : 'joining';
@@ -278,24 +293,24 @@ export class Identity {
     );
   }
 
-  /** An operator has removed it. */
+  /** True if an operator has removed this node. */
   get isRemoved(): boolean {
     return this.#isToldRemoved || this.self.status === 'removed';
   }
 
-  /** A member says that this node was removed. */
+  /** Records a member's report that this node was removed. */
   toldRemoved(): void {
     if (this.#isToldRemoved) return;
     this.#isToldRemoved = true;
     this.#save();
   }
 
-  /** It must catch up with an established member before it sends anything. Not when it knows of none: then it is what there is. */
+  /** True if the node must catch up with an established member before it sends anything. False if it knows of none. */
   get isReturning(): boolean {
     return (this.#isRejoining || this.self.status === 'left') && this.established.size > 0;
   }
 
-  /** Ids of the other members that know what was there when they came. */
+  /** Ids of the other members that have completed their initial sync. */
   get established(): ReadonlySet<string> {
     const others = new Set<string>();
     for (const { entry } of this.nodes().values()) if (isEstablished(entry)) others.add(entry.node);
@@ -303,14 +318,14 @@ export class Identity {
     return others;
   }
 
-  /** It has caught up with a current member, or is alone. */
+  /** Call when the node has caught up with a current member or is standalone. */
   caughtUp(): void {
     if (!this.#isRejoining) return;
     this.#isRejoining = false;
     this.#save();
   }
 
-  /** What it says of itself from now on; true when that is something new, so that its record has to be written. */
+  /** Updates the status or addresses to advertise. Returns true if the node record must be rewritten. */
   intend(intent: Partial<Intent>): boolean {
     this.#intent = { ...this.#intent, ...intent };
     return !this.#isIntended(this.self);
@@ -323,16 +338,16 @@ export class Identity {
     );
   }
 
-  /** True when the table tells something of this node that it does not say of itself: to be refuted. */
+  /** True if the table's entry for this node differs from what the node advertises, and so must be refuted. */
   get isMisrepresented(): boolean {
     const { self } = this;
     return this.isKnown && self.status !== 'removed' && !this.#isIntended(self);
   }
 
-  /** Begins a run: a new actor, and its first event, which says whose it is. */
+  /** Starts a run: takes a new actor and writes the node record as its first event. */
   begin(write: (edit: ReturnType<typeof setRegister>) => void, wallMs: number): void {
     const engine = this.#engine;
-    // Throws where the disk has damaged it: before there is an actor that nobody is told of.
+    // Throws if the record is corrupt. That must happen before taking an actor that could not be announced.
     engine.read(pathOfNode(this.#node));
     const earlier = (this.nodes().get(this.#node)?.runs ?? []).map((run) =>
       run.ended === 0 ? { ...run, ended: engine.clock.max(run.actor) } : run,
@@ -342,7 +357,10 @@ export class Identity {
     this.#write(write, [...this.#withoutTheForgotten(earlier), { actor, sinceMs: Math.floor(wallMs), ended: 0 }]);
   }
 
-  /** As `begin`, of a leaf that was given a seat: it goes on under an actor that has written before, and maybe as another node. */
+  /**
+   * Like `begin`, for a leaf that was given a reusable writer id. It continues an existing actor, possibly under
+   * another node id.
+   */
   goOn({ node, actor }: WriterId, write: (edit: ReturnType<typeof setRegister>) => void, wallMs: number): void {
     const isOwn = node === this.#node;
     if (!isOwn) {
@@ -354,7 +372,7 @@ export class Identity {
     this.#write(write, runs ?? [{ actor, sinceMs: Math.floor(wallMs), ended: 0 }]);
   }
 
-  /** Says again what this node is, within a run. */
+  /** Rewrites the node record within the current run. */
   declare(write: (edit: ReturnType<typeof setRegister>) => void): void {
     this.#write(write, this.nodes().get(this.#node)?.runs ?? []);
   }
@@ -368,13 +386,13 @@ export class Identity {
     write(setRegister(pathOfNode(this.#node), value, 0));
   }
 
-  /** An operator removes a node, for good. */
+  /** Permanently removes a node, at an operator's request. */
   remove(node: string, write: (edit: ReturnType<typeof setRegister>) => void, wallMs: number): void {
     write(setRegister(REMOVALS + node, [Math.floor(wallMs), this.#node], 0));
   }
 
   #withoutTheForgotten(runs: readonly Run[]): Run[] {
-    // A leaf completes rounds for its own actors alone, so it must know them all: also one of which nothing is left.
+    // A leaf completes rounds only for its own actors, so it must remember all of them, even those with no data left.
     const keptMax = this.#options.role === 'leaf' ? LEAF_RUNS_MAX : EMPTY_RUNS_MAX;
     const forgettable = runs.length - keptMax;
     if (forgettable <= 0) return [...runs];
@@ -387,7 +405,10 @@ export class Identity {
     });
   }
 
-  /** Actors that a counter's mark waits for: it has to be known that they have ended. */
+  /**
+   * Returns the actors that reset tombstones are waiting for. They must stay listed so that replicas know they have
+   * ended.
+   */
   #namedByMarks(): ReadonlySet<Actor> {
     const named = new Set<Actor>();
     for (const { actor, n } of this.#engine.tombstones(MARKS_READ)) {
@@ -410,13 +431,13 @@ export class Identity {
     return this.nodes().has(this.#node);
   }
 
-  /** A record at this path changed: what was read from it is read again. */
+  /** Invalidates whatever was cached from the record at `path`. */
   changed(path: Path): void {
     if (path.startsWith(REMOVALS)) this.#nodes = null;
     else if (path.startsWith(NODES)) this.#changed.add(path);
   }
 
-  /** Events were lost, who knows of whom. */
+  /** Invalidates the whole cache, after events of unknown origin were lost. */
   forget(): void {
     this.#nodes = null;
   }
@@ -429,7 +450,10 @@ export class Identity {
     return isUpdated ? known : this.#readNodes();
   }
 
-  /** Of leaves there may be thousands, each there for a moment: one more must not cost all. False where others are concerned. */
+  /**
+   * Updates one leaf's entry in place, because there can be thousands of short-lived leaves. Returns false if other
+   * nodes are affected.
+   */
   #updateLeaf(nodes: Map<string, NodeRecord>, path: Path): boolean {
     const node = path.slice(NODES.length);
     const removal = this.#engine.storedRow(REMOVALS + node);
@@ -462,7 +486,7 @@ export class Identity {
     return nodes;
   }
 
-  /** An actor that two nodes name is the member's: a leaf may name whom it likes until somebody looks. */
+  /** If a member and a leaf both claim an actor, the member wins. A leaf can claim any actor that is not yet known. */
   #noteActors(nodes: ReadonlyMap<string, NodeRecord>): void {
     for (const isOfMember of [false, true]) {
       for (const [node, { entry, runs }] of nodes) {
@@ -481,17 +505,17 @@ export class Identity {
     return actor === this.#engine.actor || (this.nodeOf(actor) === this.#node && !this.#disowned.has(actor));
   }
 
-  /** True for an event of the run under way that this node has not written. */
+  /** True for an event of the current actor that this node did not write. */
   isForged({ actor, n }: Dot): boolean {
     return actor === this.#engine.actor && !this.#engine.clock.has(actor, n);
   }
 
-  /** The events by which operators removed a node. */
+  /** Returns the dots of a node's removal record. */
   removalsOf(node: string): readonly Dot[] {
     return this.#engine.read(REMOVALS + node).entries;
   }
 
-  /** Ids of the members that count, this node included if it is one. */
+  /** Ids of the current members, including this node if it is one. */
   members(): Set<string> {
     const members = new Set<string>();
     for (const { entry } of this.nodes().values()) if (isCurrent(entry)) members.add(entry.node);
@@ -504,17 +528,20 @@ type SavedValue = [string, string | null, string[] | null, Role, boolean?, boole
 
 const readIdentity = (saved: Uint8Array): SavedValue => decodeValue(saved) as SavedValue;
 
-/** Whose store it is, as far as the store itself says. */
+/** The identity saved in a store. */
 export interface SavedIdentity {
   readonly node: string;
   readonly cluster: string | null;
   readonly interests: readonly string[] | null;
   readonly role: Role;
-  /** Of a leaf: actors for which it speaks no more, in hexadecimal. */
+  /** Leaves only: the disowned actors, in hexadecimal. */
   readonly disowned?: string | undefined;
 }
 
-/** For a store that was put together from a backup. `isReturning`: it takes from others before it gives. */
+/**
+ * Saves the identity of a store restored from a backup. With `isReturning`, the node catches up before it sends
+ * anything.
+ */
 export function saveIdentity(store: OrderedStore, identity: SavedIdentity, isReturning: boolean): void {
   const { node, cluster, interests, role, disowned } = identity;
   const value: Value[] = [node, cluster, interests === null ? null : [...interests], role, isReturning, false];
@@ -522,7 +549,7 @@ export function saveIdentity(store: OrderedStore, identity: SavedIdentity, isRet
   store.put(IDENTITY_KEY, encodeValue(value));
 }
 
-/** null for a store in which nothing was written. */
+/** Returns null if nothing has been written to the store. */
 export function savedIdentity(store: OrderedStore): SavedIdentity | null {
   const saved = store.get(IDENTITY_KEY);
   if (saved === undefined) return null;
@@ -567,7 +594,7 @@ function encodeRuns(runs: readonly Run[]): Uint8Array {
   return writer.finish();
 }
 
-/** Several processes may have written concurrently: all that they say of runs is true together. */
+/** Several processes may have written the record concurrently. Their lists of runs are merged. */
 function recordOf(node: string, row: Row | null | undefined): NodeRecord | undefined {
   let record: NodeRecord | undefined;
   for (const { kind, body } of row?.entries ?? [])
@@ -575,10 +602,13 @@ function recordOf(node: string, row: Row | null | undefined): NodeRecord | undef
   return record;
 }
 
-/** null for what is no such record: it came from a peer. `other`: what a concurrent version says. */
+/**
+ * Returns null if the record is malformed, which is possible because it came from a peer. Merges in `other`, a
+ * concurrent version.
+ */
 export function readRecord(node: string, body: Uint8Array, other?: NodeRecord): NodeRecord | null {
   try {
-    // Records of the first builds end after the runs.
+    // Records from the earliest builds end after the runs.
     const items = decodeValue(body) as unknown[];
     const [name, role, packed, incarnation = 0, rank = MEMBER_STATUSES.indexOf('up'), addresses = []] = items;
     if (typeof name !== 'string' || (role !== 'member' && role !== 'leaf') || !(packed instanceof Uint8Array))
@@ -600,7 +630,7 @@ export function readRecord(node: string, body: Uint8Array, other?: NodeRecord): 
   }
 }
 
-/** A node's own word on itself is never that it was removed. */
+/** A node cannot declare itself removed. */
 function statusOf(rank: unknown): MemberStatus | null {
   const status = MEMBER_STATUSES[rank as number];
   return status === undefined || status === 'removed' ? null : status;

@@ -1,45 +1,48 @@
 import type { Role } from '../protocol/terms.ts';
 /**
- * Who belongs to the cluster: one entry per node, and how two versions of an entry become one.
+ * The membership table: one entry per node, and the rule for merging two versions of an entry.
  *
  *     joining ──caught up with a member──▶ up ──▶ leaving ──others have its events──▶ left
  *        │                                  │         │                                │
  *        └──────────────────────────────────┴─────────┴────────────────────────────────┴──an operator──▶ removed
  *
- * An entry has one owner, its node, which alone raises the *incarnation*; so the greater incarnation is the newer word, and
- * a node that finds itself described otherwise than it is (a restored backup, a directory that was copied) refutes it by a
- * greater one. Within an incarnation the further status wins. `removed` is an operator's word and final for the node id:
- * whoever comes back takes a new id. Nobody is removed for being unreachable: *down* is the failure detector's word, of the
- * moment and of each node for itself, and not in this table.
+ * Only the node that owns an entry increments its *incarnation*, so the higher incarnation is newer. A node that finds
+ * a wrong entry for itself (after a restore, or from a copied directory) refutes it with a higher incarnation. Within
+ * an incarnation, the later status wins. Only an operator sets `removed`, and it is final for that node id: a node that
+ * returns takes a new id. No node is removed for being unreachable. *Down* is a temporary, local judgement of each
+ * node's failure detector and is not in this table.
  *
- * The table is replicated like everything else, as records at system paths (src/cluster/identity.ts), so that it needs no
- * gossip of its own, survives restarts, and is as current as the clocks are.
+ * The table is replicated as ordinary records at system paths (src/cluster/identity.ts). It therefore needs no separate
+ * gossip, survives restarts, and is as current as the rest of the data.
  *
  * Source for incarnations and refutation: Das, Gupta, Motivala, *SWIM* (2002), §4.2.
  */
 
-/** In the order of their rank. */
+/** In ascending order of rank. */
 export const MEMBER_STATUSES = ['joining', 'up', 'leaving', 'left', 'removed'] as const;
 
 export type MemberStatus = (typeof MEMBER_STATUSES)[number];
 
 export interface MemberEntry {
-  /** 32 hexadecimal digits. */
+  /** The node id, 32 hexadecimal digits. */
   readonly node: string;
-  /** For people. */
+  /** The display name. */
   readonly name: string;
   readonly role: Role;
   readonly incarnation: number;
   readonly status: MemberStatus;
-  /** Where it takes connections: URLs such as `http://192.168.1.7:7717`; none when it does not, as a leaf. */
+  /**
+   * The URLs at which the node accepts connections, such as `http://192.168.1.7:7717`. Empty for a leaf or a node that
+   * does not listen.
+   */
   readonly addresses: readonly string[];
 }
 
-/** Addresses in an entry; each is tried when the node is dialled. */
+/** The maximum number of addresses per entry. Each is tried when the node is dialled. */
 export const ADDRESSES_MAX = 16;
 export const ADDRESS_CHARS_MAX = 256;
 
-/** For people: each node's name, and where another has the same one, the beginning of its id, too. */
+/** Returns a display name for each node. Duplicate names get the start of the node id appended. */
 export function namesOf(members: readonly Pick<MemberEntry, 'node' | 'name'>[]): ReadonlyMap<string, string> {
   const all = members.map(({ name }) => name);
   const shared = new Set(all.filter((name, i) => all.indexOf(name) !== i));
@@ -48,29 +51,33 @@ export function namesOf(members: readonly Pick<MemberEntry, 'node' | 'name'>[]):
 
 const rankOf = (status: MemberStatus): number => MEMBER_STATUSES.indexOf(status);
 
-/** One of two versions of the same node's entry: a join, so the order of arrival does not matter. */
+/** Picks one of two versions of a node's entry. This is a join, so the order of arrival does not matter. */
 export function mergeEntries(a: MemberEntry, b: MemberEntry): MemberEntry {
   const byRemoval = Number(a.status === 'removed') - Number(b.status === 'removed');
-  // ⚑ leaf-id: a leaf may call itself by the id of a machine that is yet to join. That one proves the cluster's key.
+  // ⚑ leaf-id: a leaf could claim the id of a member that has yet to join. The member wins, because it proves the
+  // cluster key.
   const byRole = Number(a.role === 'member') - Number(b.role === 'member');
   const order =
     byRemoval || byRole || a.incarnation - b.incarnation || rankOf(a.status) - rankOf(b.status) || byText(a, b);
   return order >= 0 ? a : b;
 }
 
-/** Two processes on copies of one directory may write one incarnation twice: any choice will do, if all choose the same. */
+/**
+ * Processes on two copies of a directory can write the same incarnation. Any tie-break works if all nodes use the same
+ * one.
+ */
 function byText(a: MemberEntry, b: MemberEntry): number {
   const [textOfA, textOfB] = [a, b].map(({ name, role, addresses }) => JSON.stringify([name, role, addresses]));
   return (textOfA as string) < (textOfB as string) ? -1 : textOfA === textOfB ? 0 : 1;
 }
 
 /**
- * True when the node counts: for N, and for when a delete may be forgotten. Whoever is joining counts too: it may hold what
- * was acknowledged, and must hear of deletes.
+ * True if the node counts toward N and toward tombstone garbage collection. A joining member counts too, because it may
+ * hold acknowledged writes and must learn of deletes.
  */
 export const isCurrent = ({ role, status }: Pick<MemberEntry, 'role' | 'status'>): boolean =>
   role === 'member' && status !== 'left' && status !== 'removed';
 
-/** True when it counts, and knows what was there when it came: who is joining may know nothing yet. */
+/** True for a current member that has completed its initial sync. A joining member may have no data yet. */
 export const isEstablished = (entry: Pick<MemberEntry, 'role' | 'status'>): boolean =>
   isCurrent(entry) && entry.status !== 'joining';

@@ -1,46 +1,50 @@
 /**
- * φ, how much a silence says: −log10 of the probability that the next heartbeat of a healthy peer is even later.
+ * φ measures how suspicious a silence is: −log10 of the probability that a healthy peer's next heartbeat comes even
+ * later.
  *
- * A fixed timeout says "dead" or "not dead" and must be chosen for the worst link. φ is measured in the rhythm of this
- * peer's heartbeats: φ = 1 is wrong once in 10 heartbeats, φ = 8 once in 10^8, if intervals are normally distributed.
+ * A fixed timeout gives a yes-or-no answer and must suit the worst link. φ adapts to each peer's heartbeat intervals.
+ * If the intervals are normally distributed, a threshold of φ = 1 is wrong once in 10 heartbeats, and φ = 8 once in
+ * 10^8.
  *
  *     heartbeats every 1.0 s, deviation 0.25 s, acceptable pause 2 s:
  *     silence  1.0 s   2.0 s    3.0 s   3.5 s   4.0 s   4.4 s   10 s
  *     φ        0.0     0.00001  0.3     1.6     4.5     8.0     172
  *
- * The window differs from the paper's (and from Akka's) in four ways, all of them guards:
- * - It can only make us more patient than the options say, never less: the mean is not taken below the interval that was
- *   agreed, nor the deviation below its minimum. Nothing that a peer sends brings its own suspicion forward.
- * - A burst is one arrival. TCP holds heartbeats back while it repeats a lost segment, and then hands over all of them at
- *   once. Counted one by one they would be zeros: a low mean, and a deviation that means nothing. An interval below a
- *   quarter of the agreed one is not counted.
- * - A long interval counts at most as the agreed one plus the acceptable pause. Without that, one silence of a minute would
- *   make us blind for as long for the next 200 heartbeats; leaving it out would shorten the mean instead. So suspicion
- *   comes after a bounded silence, however bad the link was.
- * - It begins with a guess, two intervals of mean ± minimum deviation, until there are measured ones.
+ * The window has four safeguards that differ from the paper and from Akka:
+ * - The mean never drops below the configured interval, nor the deviation below its minimum. Nothing that a peer sends
+ *   can make it suspect sooner than the options specify.
+ * - A burst counts as one arrival. TCP holds heartbeats back while it retransmits a segment, then delivers them
+ *   together. Counting those zero intervals would lower the mean and distort the deviation, so intervals below a
+ *   quarter of the configured one are ignored.
+ * - A long interval is capped at the configured interval plus the acceptable pause. Otherwise a one-minute silence
+ *   would delay detection by about as long for the next 200 heartbeats, and omitting it would lower the mean. The time
+ *   to suspicion is thus bounded, however bad the link has been.
+ * - The window starts with two estimated intervals, the mean ± the minimum deviation.
  *
- * Intervals are whole milliseconds, so their sums and squares are exact for ever: nothing drifts, nothing is summed anew.
+ * Intervals are whole milliseconds, so their running sums and squares stay exact and never need recomputing.
  *
- * Sources: Hayashibara, Défago, Yared, Katayama, *The φ accrual failure detector* (2004), §4; the acceptable pause and the
- * first guess are Akka's. The tail of the normal distribution: Marsaglia, *Evaluating the normal distribution* (2004) near
- * the middle, Laplace's continued fraction beyond. Known weakness: intervals are not normally distributed, so φ orders
- * silences rightly and is no probability. What errs in practice was measured: docs/internals/FAILURE-DETECTION.md.
+ * Sources: Hayashibara, Défago, Yared, Katayama, *The φ accrual failure detector* (2004), §4. The acceptable pause and
+ * the initial estimate come from Akka. The normal tail uses Marsaglia, *Evaluating the normal distribution* (2004),
+ * near the centre, and Laplace's continued fraction further out.
+ *
+ * Limitation: real intervals are not normally distributed, so φ ranks silences correctly but is not a true probability.
+ * docs/internals/FAILURE-DETECTION.md covers the errors seen in practice.
  */
 
 /**
- * −log10 P(X > z) for a standard normal X: grows with z, for all z, and never overflows: in the tail it is computed from
- * logarithms alone. (P itself is 0 in floating point from z = 38 on, that is after 12.5 s of silence in the example.)
+ * Returns −log10 P(X > z) for a standard normal X. It increases for all z and never overflows, because the tail is
+ * computed with logarithms. (P itself underflows to 0 at z = 38, which is 12.5 s of silence in the example.)
  */
 export function phiOf(z: number): number {
   if (z < 0) return -Math.log1p(-upperTail(-z)) / Math.LN10;
   return z < SERIES_MAX ? -Math.log10(upperTail(z)) : -logTail(z) / Math.LN10;
 }
 
-/** The z at which `phiOf` is `phi`, 0.0001 … 1,000. */
+/** The inverse of `phiOf`, for `phi` from 0.0001 to 1,000. */
 export function zOf(phi: number): number {
   let low = -4;
   let high = 70;
-  // Halving 74 so often leaves nothing between them.
+  // 60 bisections exhaust the precision of a range of 74.
   for (let i = 0; i < 60; i++) {
     const middle = (low + high) / 2;
     if (phiOf(middle) < phi) low = middle;
@@ -49,7 +53,9 @@ export function zOf(phi: number): number {
   return (low + high) / 2;
 }
 
-/** Up to here the series is exact to 13 digits; from here on the fraction is, with the terms it has. */
+/**
+ * The series is accurate to 13 digits below this z. Above it, the continued fraction is, with `FRACTION_TERMS` terms.
+ */
 const SERIES_MAX = 3;
 const FRACTION_TERMS = 100;
 const LOG_SQRT_2_PI = Math.log(2 * Math.PI) / 2;
@@ -75,23 +81,26 @@ function logTail(z: number): number {
 }
 
 export interface Rhythm {
-  /** What was agreed: the usual interval between heartbeats. */
+  /** The configured heartbeat interval. */
   readonly intervalMs: number;
   /** How many intervals are remembered. */
   readonly window: number;
   readonly deviationMinMs: number;
-  /** Added to the mean: a silence that is nothing unusual (a collection of garbage, a laptop's radio). */
+  /** Extra silence that counts as normal, added to the mean. It allows for garbage collection or Wi-Fi power saving. */
   readonly pauseMs: number;
 }
 
-/** Shorter than this part of the agreed interval: the rest of a burst. Less: bursts count; more: an impatient peer's heartbeats do not. */
+/**
+ * Intervals below this fraction of the configured one are part of a burst. A lower value would count bursts; a higher
+ * one would ignore a fast peer's heartbeats.
+ */
 const BURST = 1 / 4;
 
-/** The newest intervals between the heartbeats of one peer. 4 bytes each, whatever the peer does. */
+/** The latest heartbeat intervals of one peer, in a fixed buffer of 4 bytes per interval. */
 export class HeartbeatWindow {
   readonly #rhythm: Rhythm;
   readonly #intervals: Uint32Array;
-  /** Of those in use, and where the next one goes. */
+  /** The number of slots in use, and the index of the next slot. */
   #count = 0;
   #at = 0;
   #sum = 0;
@@ -105,7 +114,7 @@ export class HeartbeatWindow {
     this.reset();
   }
 
-  /** As new: for a peer that has started again, which may be on another machine by now. */
+  /** Clears the statistics, for a peer that has restarted and may be on another machine. */
   reset(): void {
     const { intervalMs, deviationMinMs } = this.#rhythm;
     this.#count = this.#at = this.#sum = this.#sumOfSquares = 0;
@@ -114,7 +123,7 @@ export class HeartbeatWindow {
     this.#measure();
   }
 
-  /** A heartbeat came `intervalMs` after the one before. Of a burst only the first counts. */
+  /** Records the interval since the previous heartbeat. Only the first heartbeat of a burst counts. */
   add(intervalMs: number): void {
     const { intervalMs: agreedMs, pauseMs } = this.#rhythm;
     if (!(intervalMs >= agreedMs * BURST)) return;

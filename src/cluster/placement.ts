@@ -1,55 +1,58 @@
 /**
- * Which members own which shard: rendezvous hashing with weights, spread over zones.
+ * Assigns shards to members by weighted rendezvous hashing, spread across zones.
  *
- * Every node computes the same answer from the same members, so that nobody has to be asked, and a change of members moves
- * as little as can be: who joins takes its share from everybody and nothing moves between the others. (With the obvious
- * `hash mod members`, one member more would move nearly everything.)
+ * Every node computes the same owners from the same members, so no coordination is needed. A membership change moves as
+ * little as possible: a new member takes its share from all others, and nothing moves between them. (With `hash mod
+ * members`, adding one member would move nearly everything.)
  *
- * Each member draws for each shard a number h of (0, 1) by hashing both names, and has the score −weight / ln h; the n best
- * own the shard. P(a member is best) is then exactly its share of all weights: −ln h / weight is exponentially distributed,
- * and the least of exponential variables is this one with a probability in proportion to its rate.
+ * For each shard, a member hashes the shard and its id to a number h in (0, 1), and scores −weight / ln h. The n
+ * highest scores own the shard. The probability of scoring highest is exactly the member's share of the total weight:
+ * −ln h / weight is exponentially distributed, and each such variable is the minimum with a probability proportional to
+ * its rate.
  *
  *     shard 7, n = 2, weights 1:      a (zone x)  h = 0.94  score 16.2   ← 1st: best of zone x
  *                                     b (zone x)  h = 0.88  score  7.8
  *                                     c (zone y)  h = 0.35  score  0.95  ← 2nd: best of zone y
  *
- * Zones first: the best of each zone, by score, come before the second best of any, those before the third best. With at
- * least n zones all owners are in different ones, and with fewer they are spread as evenly as the members allow. A zone's
- * share is then no longer its weight: that is what asking for zones means.
+ * Zones take priority: the best member of every zone ranks above the second best of any zone, and so on. With at least
+ * n zones, all owners are in different zones. With fewer, they are spread as evenly as possible. As a consequence, a
+ * zone's share may differ from its weight.
  *
- * What is always true (laws in test/cluster/placement.test.ts): the order of the members does not matter; owners are distinct; one
- * member more takes at most one place of each shard, and every other owner stays; one member less gives up only its own
- * places; who owns nothing may go unnoticed.
+ * Invariants (tested in test/cluster/placement.test.ts): the order of members does not matter. Owners are distinct.
+ * Adding a member replaces at most one owner per shard. Removing a member frees only its own slots. A member that owns
+ * nothing has no effect.
  *
- * Not wired to anything yet: there is one shard, which every member holds. What it leaves to others: moving the data.
+ * Nothing uses this yet: there is one shard, and every member holds it. Moving data is outside this file's scope.
  *
  * Sources: Thaler, Ravishankar, *Using name-based mappings to increase hit rates* (1998); Schindelhauer, Schomaker,
- * *Weighted distributed hash tables* (2005), the logarithmic method. Known limit: engines may differ in the last bit of a
- * logarithm, and so in the order of two scores that agree in 50 bits: one shard in 10^14.
+ * *Weighted distributed hash tables* (2005), the logarithmic method.
+ *
+ * Limitation: JavaScript engines may differ in the last bit of a logarithm, and so may order two scores differently if
+ * they agree in 50 bits. That affects one shard in 10^14.
  */
 
 export interface Placed {
-  /** Node id; no two members share one. */
+  /** The node id, unique among the members. */
   readonly id: string;
-  /** Its share in relation to the others'. 0, or what is no positive number, owns nothing (a member that is being emptied). */
+  /** The member's relative share. A member without a positive weight owns nothing, which can be used to drain it. */
   readonly weight: number;
-  /** A room, a building, a country: what fails together. Members without one say ''; they share that zone. */
+  /** The failure domain, such as a room, building or country. Members without one share the zone ''. */
   readonly zone: string;
 }
 
-/** Any hash whose first 8 bytes are as good as random, the same on every node, such as SHA-256. */
+/** Any hash, such as SHA-256, whose first 8 bytes are uniformly distributed. All nodes must use the same one. */
 export type Hash = (bytes: Uint8Array) => Uint8Array;
 
 const encoder = new TextEncoder();
 
 /**
- * The shard of a key: 0 … `shards` − 1. `key` is the first part of a path, so that everything under one key, however deep,
- * is in one shard: a container never splits. A cluster fixes `shards` for good: another number moves every key.
+ * Returns a key's shard, from 0 to `shards` − 1. `key` is the first part of a path, so a container never spans shards.
+ * A cluster must never change `shards`, because that would move every key.
  */
 export const shardOf = (key: string, shards: number, hash: Hash): number =>
   Math.floor(fractionOf(hash(encoder.encode(key))) * shards);
 
-/** The ids of the `count` owners of a shard, the best first; fewer when there are fewer members with a weight. */
+/** Returns the ids of a shard's `count` owners, best first. Returns fewer if too few members have a positive weight. */
 export function ownersOf(shard: number, members: readonly Placed[], count: number, hash: Hash): string[] {
   const ranked = members
     .filter(({ weight }) => weight > 0 && Number.isFinite(weight))
@@ -71,14 +74,14 @@ interface Scored {
   readonly score: number;
 }
 
-/** Ties, as good as impossible, by id: all nodes must agree. */
+/** Ties are extremely unlikely, but are broken by id so that all nodes agree. */
 const byScore = (a: Scored, b: Scored): number => b.score - a.score || (a.id < b.id ? -1 : 1);
 
-/** A shard has digits only, so the first space ends it and no two pairs give the same text. */
+/** A shard number contains only digits, so the space makes the hashed text unique for each pair. */
 const scoreOf = (shard: number, id: string, weight: number, hash: Hash): number =>
   -weight / Math.log(fractionOf(hash(encoder.encode(`${shard} ${id}`))));
 
-/** 52 bits as a number of the open interval (0, 1): the halves keep both ends out, where the logarithm has no score. */
+/** Maps 52 bits into the open interval (0, 1). Adding 0.5 excludes both ends, where the score is undefined. */
 function fractionOf(bytes: Uint8Array): number {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   return (view.getUint32(0) * 2 ** 20 + (view.getUint32(4) >>> 12) + 0.5) / 2 ** 52;

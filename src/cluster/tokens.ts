@@ -1,11 +1,11 @@
 /**
- * Tokens, as the cluster remembers them: which were revoked, and, for people, which were made.
+ * The cluster's token records: the revoked tokens, and a list of created tokens for operators.
  *
- * Members need to store nothing to verify a token (src/auth/token.ts); so what is kept are two kinds of records of the
- * store itself, replicated to all members and to no leaf. A revocation is as current as the clocks are: a member that is cut
- * off takes the token until it hears of it. Nothing secret is among them.
+ * Members verify a token without any stored state (src/auth/token.ts), so only these two kinds of system record are
+ * needed. They replicate to all members and to no leaf, and contain no secrets. A revocation spreads like any other
+ * write: a partitioned member accepts the token until the revocation reaches it.
  *
- * What expired long ago is removed when another token is made: an expired token is refused, revoked or not.
+ * Creating a token removes the records of long-expired ones. An expired token is refused whether or not it was revoked.
  */
 import type { Edit, Engine } from '../../crdts/engine.ts';
 import { HearsayError } from '../../crdts/error.ts';
@@ -17,14 +17,14 @@ import type { Grant } from './grants.ts';
 export const REVOKED: Path = `${SYSTEM}t`;
 export const MADE: Path = `${SYSTEM}T`;
 
-/** Tokens on the list; each is a record of a hundred bytes or more on every member. */
+/** The maximum number of listed tokens. Each is a record of at least a hundred bytes on every member. */
 const TOKENS_MAX = 10_000;
 const NAME_CHARS_MAX = 64;
-/** How long after its expiry a token stays on the list, so that people can still see what it was. */
+/** How long an expired token stays listed, so that operators can still identify it. */
 const KEPT_MS = 30 * 24 * 60 * 60_000;
 
 export interface TokenEntry extends Grant {
-  /** What people call it, at most 64 characters. */
+  /** A display name of at most 64 characters. */
   readonly name: string;
   readonly createdMs: number;
 }
@@ -44,18 +44,18 @@ export class Tokens {
     return isLive(this.#engine.read(REVOKED + id));
   }
 
-  /** Throws `InvalidToken` for what is no id. A token that is on no list can be revoked as well, and twice is fine. */
+  /** Throws `InvalidToken` for a malformed id. Unlisted tokens can be revoked too. Idempotent. */
   revoke(id: string, apply: (edit: Edit) => void, wallMs: number): void {
     checkId(id);
     if (!this.isRevoked(id)) apply(setRegister(REVOKED + id, [Math.floor(wallMs)], 0));
   }
 
-  /** Puts a token that was made on the list. Throws `InvalidToken`, `TooManyTokens`. */
+  /** Adds a newly created token to the list. Throws `InvalidToken`, `TooManyTokens`. */
   note(token: TokenEntry, apply: (edit: Edit) => void, wallMs: number): void {
     const { id, name, mode, prefixes, expiresMs, createdMs } = token;
     checkId(id);
     if (name.length > NAME_CHARS_MAX)
-      throw new HearsayError('InvalidToken', `the name of a token has at most ${NAME_CHARS_MAX} characters`, { id });
+      throw new HearsayError('InvalidToken', `A token name is limited to ${NAME_CHARS_MAX} characters.`, { id });
     const tokens = this.list();
     for (const { id: old, expiresMs: endMs } of tokens) {
       if (endMs === null || endMs + KEPT_MS > wallMs) continue;
@@ -63,13 +63,13 @@ export class Tokens {
       if (this.isRevoked(old)) apply(removeRecord(REVOKED + old));
     }
     if (tokens.length >= TOKENS_MAX) {
-      const text = `${TOKENS_MAX} tokens were made: give them an expiry, and they go from the list a month after it`;
+      const text = `The limit of ${TOKENS_MAX} tokens is reached. Tokens with an expiry are dropped 30 days after it.`;
       throw new HearsayError('TooManyTokens', text, { limit: TOKENS_MAX });
     }
     apply(setRegister(MADE + id, [name, mode, [...prefixes], expiresMs, Math.floor(createdMs)], 0));
   }
 
-  /** The oldest first. */
+  /** Returns the tokens, oldest first. */
   list(): ListedToken[] {
     const tokens: ListedToken[] = [];
     for (const [path, row] of this.#engine.storedRows(MADE, endOfPrefix(MADE))) {
@@ -85,10 +85,10 @@ const isLive = ({ entries }: Row): boolean => entries.some(({ kind }) => kind ==
 
 function checkId(id: string): void {
   if (/^[0-9a-f]{16}$/.test(id)) return;
-  throw new HearsayError('InvalidToken', 'a token is named by 16 hexadecimal digits: see the list of tokens', { id });
+  throw new HearsayError('InvalidToken', 'A token id is 16 hexadecimal digits. See the token list.', { id });
 }
 
-/** null for what is no such record: it came from a peer. */
+/** Returns null if the record is malformed, which is possible because it came from a peer. */
 function readToken(id: string, { entries }: Row): TokenEntry | null {
   const entry = entries.find(({ kind }) => kind === 'live');
   if (entry === undefined) return null;
