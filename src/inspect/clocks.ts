@@ -1,4 +1,4 @@
-/** Whose events has this replica seen? Its clock, actor by actor, with the node behind each. */
+/** Reports a replica's clock by actor, with the node behind each actor. */
 import { type Actor, formatActor } from '../../crdts/dot.ts';
 import { type Clock, dotCountOf } from '../../crdts/clock.ts';
 import { hashOf } from '../../crdts/hashed-clock.ts';
@@ -6,10 +6,10 @@ import type { ActorReport, ClockReport, PageOptions } from './reports.ts';
 import { actorOfToken, LIMIT_DEFAULT } from './place.ts';
 import { nameOf, type Subject } from './subject.ts';
 
-/** Of one actor; gaps are there only while a round is under way. */
+/** Ranges reported per actor. Gaps exist only during an anti-entropy round. */
 const RANGES_MAX = 100;
 
-/** By actor. Throws `InvalidCursor`. */
+/** Returns a page of actors, in order. Throws `InvalidCursor`. */
 export function clockReport(subject: Subject, { after, limit = LIMIT_DEFAULT }: PageOptions = {}): ClockReport {
   const { engine } = subject;
   const behind = after === undefined ? '' : actorOfToken(after);

@@ -1,11 +1,14 @@
-/** How much is there: records and bytes of a range of paths, counted up to a bound. */
+/** Counts the records and bytes in a range of paths, up to a limit. */
 import type { Engine } from '../../crdts/engine.ts';
 import type { Path } from '../../crdts/path.ts';
 import type { Row } from '../../crdts/record.ts';
 import { readableRows } from './readable.ts';
 import type { Contents } from './reports.ts';
 
-/** The records with `start` <= path < `end`, at most `limit` of them. Throws `RecordDamaged`, unless `damaged` is to be told. */
+/**
+ * Counts at most `limit` records with `start` <= path < `end`. Throws `RecordDamaged` unless a `corrupt` callback is
+ * given.
+ */
 export function contentsOf(
   engine: Engine,
   start: Path,
@@ -24,7 +27,7 @@ export function contentsOf(
   return { records, bytes, isMore: false };
 }
 
-/** Beside its payload, a dot takes its name, its time and its place in the index of dots, which repeats the path. */
+/** The overhead of a dot: its id, its timestamp and its dot index entry. The entry also repeats the path. */
 const DOT_BYTES = 40;
 
 export const bytesOf = (path: Path, { entries }: Row): number =>

@@ -13,9 +13,11 @@ export type Corruption =
   | 'payload-unreadable';
 
 /**
- * What is wrong with the record at `path` itself, rather than with what refers to it; null: nothing. Of such a record nobody
- * can say what it held: a repair lets go of it. An event that neither the clock nor the index knows of never was one; if
- * the index does know it, it is the clock that was damaged, and the record is as good as any.
+ * Returns how the record at `path` is corrupt, or null if it is intact. Index entries that refer to it are checked
+ * elsewhere. A corrupt record's contents are unknown, so a repair discards it.
+ *
+ * A dot that is in neither the clock nor the index never existed. If the index has the dot, the clock is corrupt and
+ * the record is intact.
  */
 export function corruptionOf(engine: Engine, path: Path, row: Row | null): Corruption | null {
   if (row === null) return 'record-unreadable';
@@ -33,7 +35,7 @@ export function corruptionOf(engine: Engine, path: Path, row: Row | null): Corru
   return 'payload-unreadable';
 }
 
-/** Whether a record whose row can be read says anything: as much as is asked of one that a peer sends. Not asked of the store's own. */
+/** Whether a decoded row passes the validation applied to records from peers. System records always pass. */
 export function isLegible(path: Path, { entries }: Row): boolean {
   try {
     if (!path.startsWith(SYSTEM)) checkRecord({ path, entries, causalContext: null });

@@ -1,9 +1,10 @@
 /**
- * What has this replica seen that another, of which the clock is given, has not? A walk over the dot index for the dots of
- * one clock less the other: the work is that of the difference, however large the store. It is what sync would send.
+ * Lists what this replica has seen and another replica, given by its clock, has not. This is the data that sync would
+ * send. It walks the dot index over the difference of the two clocks, so the cost is independent of the store's size.
  *
- * Deletes are among it, as the ghosts they leave: a path here whose dots are all ghosts is one that the other may still hold.
- * A ghost that was dropped is not; `mayMissDeletes` says when one might be, and then only the contents tell (digests.ts).
+ * Deletes appear as tombstones: if a path has only tombstones here, the other replica may still hold its value.
+ * Garbage-collected tombstones do not appear. `mayMissDeletes` flags that case, and only comparing contents can then
+ * find the difference (digests.ts).
  */
 import { Clock, dotCountOf } from '../../crdts/clock.ts';
 import type { Dot } from '../../crdts/dot.ts';
@@ -15,10 +16,13 @@ import { toldOf } from './explain.ts';
 import { dotOfToken, dotToken, LIMIT_DEFAULT, pathToken, placeOf, ValueBudget, VALUES_BYTES } from './place.ts';
 import { namedDot, type Subject } from './subject.ts';
 
-/** Ranges of the index that a page reads at most: each costs a search. */
+/** The maximum number of index ranges per page. Each costs a seek. */
 const RANGES_MAX = 2_000;
 
-/** In the order of actors; a record whose dots are of several actors may come several times. Throws `InvalidCursor`, `RecordDamaged`. */
+/**
+ * Returns a page in actor order. A record with dots of several actors may appear several times. Throws `InvalidCursor`,
+ * `RecordDamaged`.
+ */
 export function differences(
   subject: Subject,
   theirs: Clock,
@@ -41,7 +45,7 @@ export function differences(
   };
 }
 
-/** The next ranges of `ahead`, in the order of actors, and where they end; null: that is all of it. */
+/** Returns the next ranges of `ahead` in actor order, and their last dot. `end` is null if no ranges remain. */
 function rangesBehind(ahead: Clock, after: Dot | null): { remaining: Clock; end: Dot | null } {
   const remaining = new Clock();
   let end: Dot | null = null;

@@ -1,10 +1,10 @@
 /**
- * Are two stores equal, record by record? For replicas whose clocks are equal and whose contents are not, which nothing but
- * a damaged disk or a bug brings about; clocks do not help there. As the guard does it (src/repair/guard.ts): sums over
- * 256 buckets of paths, then the records of those that differ, each with a digest of its live dots.
+ * Compares two stores record by record. This is for replicas with equal clocks but different contents, which only disk
+ * corruption or a bug can cause. Like the consistency guard (src/repair/guard.ts), it first computes sums over 256
+ * buckets of paths. It then digests the live dots of each record in the buckets that differ.
  *
- * Reads the whole store, a few milliseconds at a time; records with a time to live do not count, since replicas remove them
- * at different moments.
+ * It scans the whole store, a few milliseconds at a time. Records with a time to live are excluded, because replicas
+ * remove them at different times.
  */
 import { hex } from '../protocol/terms.ts';
 import { PATHS_END } from '../../crdts/engine.ts';
@@ -15,17 +15,17 @@ import { clockHash } from './clocks.ts';
 import { LIMIT_MAX, pathOfToken, pathToken, placeOf } from './place.ts';
 import type { Subject } from './subject.ts';
 
-/** Rows between two turns of others: some milliseconds. */
+/** Rows to read between yields: a few milliseconds of work. */
 const SLICE = 300;
-/** Rows that a page of records reads at most. */
+/** The maximum number of rows scanned per page. */
 const SCANNED_MAX = 50_000;
 
-/** Yields where others may run. Throws `RecordDamaged`. */
+/** Yields regularly so that other work can run. Throws `RecordDamaged`. */
 export function* bucketDigests({ engine, hash }: Subject): Generator<void, BucketDigests> {
   const sums = Array.from({ length: PATH_BUCKETS }, () => new Fingerprint(hash));
   const before = clockHash(engine.clock);
   let count = 0;
-  // In pages of its own: what is written meanwhile is seen or not, and the hashes tell.
+  // This is not a snapshot, so concurrent writes may or may not be seen. The two clock hashes reveal them.
   for (const [path, row] of engine.rows('', PATHS_END)) {
     sums[bucketOf(path, hash)]?.addRow(path, row);
     if (++count % SLICE === 0) yield;
@@ -33,7 +33,7 @@ export function* bucketDigests({ engine, hash }: Subject): Generator<void, Bucke
   return { buckets: sums.map((sum) => hex(sum.bytes())), before, after: clockHash(engine.clock) };
 }
 
-/** The records of some buckets, in path order. Yields as above. Throws `InvalidCursor`, `RecordDamaged`. */
+/** Digests the records in `buckets`, in path order. Yields regularly. Throws `InvalidCursor`, `RecordDamaged`. */
 export function* recordDigests(
   { engine, hash }: Subject,
   buckets: ReadonlySet<number>,

@@ -1,12 +1,13 @@
 /**
- * Why does this key have this value? For each record under it: every dot with its writer and time, which of them decide what
- * is read and why the others do not, who has them, and, where a journal is kept, what stood there before.
+ * Explains a key's value. For each record under the key, it lists every dot with its writer and time, why the dot wins
+ * or loses, and which members have it. With a journal, it also lists earlier values.
  *
- *     explain('color')    register "color" = "red"     of concurrent writes the latest timestamp wins, …
+ *     explain('color')    register "color" = "red"     among concurrent writes, the latest timestamp wins, …
  *                           ✓ "red"   kitchen   concurrent with 1 other write, and its timestamp is the latest, by 3.2 s
  *                           · "blue"  cellar    concurrent with the winner, and its timestamp is 3.2 s earlier
  *
- * A page at a time: a set of a million elements is a million records. What a page reads is bounded by records and by bytes.
+ * Results are paged, because a set of a million elements has a million records. Each page is limited in records and in
+ * bytes.
  */
 import { dotCountOf } from '../../crdts/clock.ts';
 import { type Actor, type Dot, formatActor, formatDot } from '../../crdts/dot.ts';
@@ -24,7 +25,7 @@ import { plainNumber, valueOf } from './reading.ts';
 import { soundRows } from './sound.ts';
 import { duration, isAhead, nameOf, namedDot, type Subject, writerOf } from './subject.ts';
 
-/** Of one record. */
+/** The maximum number of replaced values per record. */
 const REPLACED_MAX = 100;
 
 /** Throws `InvalidCursor`, `PathTooLong`, `InvalidValue`, `RecordDamaged`. */
@@ -58,7 +59,7 @@ export function explain(
   };
 }
 
-/** What is here, and what the journal alone remembers. */
+/** Yields the stored rows, and an empty row for each path that exists only in the journal. */
 function* rowsToTell({ engine, journal }: Subject, start: Path, end: Path): Generator<readonly [Path, Row]> {
   let gone = journal.firstPath(start, end);
   for (const [path, row] of soundRows(engine, start, end)) {
@@ -125,7 +126,7 @@ function explainDot(
   };
 }
 
-/** What the event of a live dot says, whatever else is there. */
+/** Returns the value of one live dot, ignoring the record's other dots. */
 export function payloadOf(type: ParsedPath['type'], entry: Entry): Value {
   if (type === 'register') return decodeValue(entry.body);
   if (type !== 'counter') return !isOff(entry);
@@ -133,7 +134,7 @@ export function payloadOf(type: ParsedPath['type'], entry: Entry): Value {
   return plainNumber(BigInt(plus) - BigInt(minus));
 }
 
-/** The same, or its size: where there is no room for it, and where the disk had damaged it. */
+/** Like `payloadOf`, but returns only the size if the budget is spent or the payload is corrupt. */
 export function toldOf(type: ParsedPath['type'], entry: Entry, budget: ValueBudget): ReturnType<ValueBudget['value']> {
   const bytes = entry.body.length;
   try {
@@ -164,7 +165,7 @@ const seenBy = (subject: Subject, entry: Entry): SeenChain[] =>
     subtracted: minus,
   }));
 
-/** On which members a dot is. */
+/** Reports which members have a dot. */
 export function tabCoordinator(
   { engine, identity, members, told }: Subject,
   { actor, n }: Dot,

@@ -1,7 +1,7 @@
 /**
- * Which records need somebody: those with concurrent values, large ones, those that expire soon. A request reads a bounded
- * number of records and says where the next one goes on, also when it has found nothing; `expiring` reads the index of times
- * to live instead, soonest first. Each is a generator that gives others a turn every few milliseconds.
+ * Finds records that may need attention: those with concurrent values, large ones, and those that expire soon. A
+ * request scans a limited number of records and returns a cursor, even if it found nothing. `expiring` scans the expiry
+ * index instead, soonest first. Each search is a generator that yields every few milliseconds.
  */
 import { PATHS_END } from '../../crdts/engine.ts';
 import { isPresent } from '../../crdts/handles.ts';
@@ -29,16 +29,16 @@ import type { Subject } from './subject.ts';
 
 export const FINDABLE: readonly Findable[] = ['conflicts', 'large', 'expiring'];
 
-/** Records read for one page: about a tenth of a second. */
+/** Records scanned per page: about a tenth of a second of work. */
 const SCANNED_MAX = 20_000;
-/** And between two turns of others, or as many as these bytes take. */
+/** Records or bytes to read between yields, whichever limit comes first. */
 const SLICE = 500;
 const SLICE_BYTES = 2 ** 20;
 
 const BYTES_DEFAULT = 64 * 1024;
 const WITHIN_DEFAULT_MS = 3_600_000;
 
-/** Yields where others may run. Throws `InvalidCursor`, `PathTooLong`, `RecordDamaged`. */
+/** Yields regularly so that other work can run. Throws `InvalidCursor`, `PathTooLong`, `RecordDamaged`. */
 export function* find(subject: Subject, options: FindOptions): Generator<void, Found> {
   return yield* options.what === 'expiring' ? findExpiring(subject, options) : findInRecords(subject, options);
 }
@@ -71,7 +71,7 @@ function* findInRecords(subject: Subject, options: FindOptions): Generator<void,
   return { items, scanned, next: null };
 }
 
-/** Nobody can say whether it is one of those that are sought, and it needs somebody in any case. */
+/** A corrupt record is always reported. It might match, and it needs attention anyway. */
 function corruptAt(path: Path): FoundRecord {
   const told = { bytes: 0, isDamaged: true } as const;
   try {
@@ -90,7 +90,7 @@ function foundIn(
 ): FoundRecord | null {
   const bytes = bytesOf(path, row);
   if (what === 'large') {
-    // What was deleted is no large value, however long its name.
+    // A deleted record is never large, however long its path.
     const isLarge = bytes >= least && row.entries.some(({ kind }) => kind === 'live');
     return isLarge ? { ...placeOf(path), bytes } : null;
   }
@@ -106,7 +106,7 @@ function foundIn(
   return { ...placeOf(path), bytes, versions: versions.length, values };
 }
 
-/** The dots that say different things, the one that is read first; fewer than two: no conflict. */
+/** Returns the conflicting dots, winner first. Fewer than two means that there is no conflict. */
 function concurrentVersions(type: ParsedPath['type'], entries: readonly Entry[], nowMs: number): Entry[] {
   const live = liveEntries(entries, nowMs);
   switch (type) {
@@ -161,8 +161,8 @@ function* findExpiring(subject: Subject, options: FindOptions): Generator<void, 
 }
 
 /**
- * Where to go on, for one who may only know of paths that begin with `start`: no cursor names others, and none are counted.
- * All before `start` at that moment lead to it, all behind to the next moment.
+ * Returns a resume position that reveals no path outside the prefix `start`, which may be all that the caller is
+ * allowed to see. An earlier path maps to `start`, and a later one to the next expiry time.
  */
 function placeWithin(start: Path, { expires, path }: Expiring): Expiring {
   if (path === undefined || path.startsWith(start)) return { expires, path };

@@ -1,16 +1,16 @@
 /**
- * The journal: values that were replaced or deleted here, the last of them, for whoever asks why a value is gone.
+ * The journal keeps the most recently overwritten or deleted values, to explain why a value is gone.
  *
- * A record holds only what was not replaced, so without it nobody can tell what stood there before. It is opt-in, this
- * node's own, never replicated, and bounded by entries and by bytes: the oldest go. It is written with what replaces the
- * value, in the same batch, so it never tells of what did not become durable. A value that is written again as it was is not
- * noted, nor is an addition to a counter, nor what the store itself keeps.
+ * A record holds only current values, so earlier ones are otherwise lost. The journal is opt-in, local and never
+ * replicated. It is limited in entries and bytes, and evicts the oldest entries first. An entry is written in the same
+ * batch as the change, so it never describes a change that did not become durable. The journal skips rewrites of the
+ * same value, counter additions and system records.
  *
- *     j number → entry       number 1, 2, 3 …; those there are make one run
- *     j        → since when it is kept (wall time, ms)
- *     J path number → length of the path, to find them by path
+ *     j number → entry       numbers are 1, 2, 3 …, without gaps
+ *     j        → when the journal was started (wall clock, ms)
+ *     J path number → length of the path; an index by path
  *
- * Each entry carries the sum of the bytes of all before it, so that the bounds need no count of their own on the disk.
+ * Each entry stores the total size of all earlier entries, so enforcing the limits needs no separate counter on disk.
  */
 import { Reader, Writer } from '../../crdts/bytes.ts';
 import type { Actor, Dot } from '../../crdts/dot.ts';
@@ -22,27 +22,27 @@ import { StoredMap } from '../../crdts/stored-map.ts';
 import { chainBegin } from '../../crdts/types/counter.ts';
 
 export interface JournalBounds {
-  /** Replaced values to keep, 1–100,000. */
+  /** The maximum number of replaced values, 1–100,000. */
   readonly entries: number;
-  /** Bytes of paths and values in all. */
+  /** The maximum total size of paths and values. */
   readonly bytes: number;
 }
 
 export interface Replaced {
   readonly entry: Entry;
-  /** The event that took its place; null: one that has left nothing here, such as a delete that is forgotten already. */
+  /** The dot that replaced it. Null if no trace of that dot remains, as with a garbage-collected delete. */
   readonly replacedBy: Dot | null;
-  /** Wall time at which that came about here. */
+  /** The wall-clock time at which it was replaced on this node. */
   readonly atMs: number;
 }
 
-/** What the journal keeps by number. `before`: the bytes of all entries before it. */
+/** A stored journal entry. `before` is the total size of all earlier entries. */
 interface Item extends Replaced {
   readonly path: Path;
   readonly before: number;
 }
 
-/** Entries removed at a time when all go. */
+/** Entries removed per step when the journal is cleared. */
 const PAGE = 1_000;
 
 const NUMBERS_START = '\x01';
@@ -53,14 +53,14 @@ export class Journal {
   readonly #items: StoredMap<Uint8Array>;
   readonly #byPath: StoredMap<Uint8Array>;
   readonly #bounds: JournalBounds | null;
-  /** The numbers there are: `first` … `next` − 1. */
+  /** The stored entries are numbered `first` to `next` − 1. */
   #first: number;
   #next: number;
-  /** The bytes of all entries that ever were, and of those that went. */
+  /** The total size of all entries ever added, and of those evicted. */
   #total: number;
   #gone: number;
 
-  /** `bounds`: null to read what is there, and note nothing. `nowMs`: when it begins, if it does now. */
+  /** If `bounds` is null, the journal is read-only. `nowMs` is the start time if the journal is new. */
   constructor(store: OrderedStore, shard: number, bounds: JournalBounds | null, nowMs: number) {
     const space = (letter: string): string => letter + String.fromCharCode(shard >> 8, shard & 0xff);
     this.#items = new StoredMap(store, space('j'), BYTES);
@@ -73,7 +73,7 @@ export class Journal {
     this.#total = this.#gone;
     if (last !== null && last.item !== null) this.#total = last.item.before + sizeOf(last.item.path, last.item.entry);
     if (bounds === null) return;
-    // The disk has damaged what the count begins or ends with: it begins anew.
+    // The first or last entry is corrupt, so the size is unknown. Start over.
     if (first?.item === null || last?.item === null) this.clear();
     if (this.sinceMs === null) this.#items.put(SINCE, varint(Math.max(0, Math.floor(nowMs))));
     this.#keepWithin(bounds);
@@ -85,7 +85,7 @@ export class Journal {
     return null;
   }
 
-  /** Since when replaced values are noted; null: they are not, and none are here. */
+  /** When the journal was started, or null if the store has no journal. */
   get sinceMs(): number | null {
     const bytes = this.#items.get(SINCE);
     return bytes === undefined ? null : new Reader(bytes).varint();
@@ -99,7 +99,7 @@ export class Journal {
     return this.#total - this.#gone;
   }
 
-  /** The record at `path` was `before` and is `after`: to be called in the batch that changes it. */
+  /** Records the change of `path` from `before` to `after`. Call it in the batch that makes the change. */
   note(path: Path, before: Row, after: Row, nowMs: number): void {
     if (this.#bounds === null || path.startsWith(SYSTEM)) return;
     const left = new Set(after.entries);
@@ -115,7 +115,7 @@ export class Journal {
   #add(path: Path, { entry, replacedBy, atMs }: Replaced): void {
     const { bytes } = this.#bounds as JournalBounds;
     const size = sizeOf(path, entry);
-    // It would push out all the others, and not fit even then.
+    // The entry would evict all others and still not fit.
     if (size > bytes) return;
     const number = this.#next++;
     this.#items.put(keyOfNumber(number), writeItem({ path, entry, replacedBy, atMs, before: this.#total }));
@@ -124,7 +124,7 @@ export class Journal {
     this.#keepWithin(this.#bounds as JournalBounds);
   }
 
-  /** Each entry goes once, so this costs what adding them has cost. */
+  /** Each entry is evicted once, so the amortised cost is that of adding it. */
   #keepWithin({ entries, bytes }: JournalBounds): void {
     while (this.entryCount > entries || (this.byteCount > bytes && this.entryCount > 0)) this.#evict();
   }
@@ -139,26 +139,26 @@ export class Journal {
     this.#byPath.delete(item.path + key);
   }
 
-  /** null: it is not there, or the disk has damaged it. */
+  /** Returns null if the entry is missing or corrupt. */
   #item(key: string): Item | null {
     const bytes = this.#items.get(key);
     return bytes === undefined ? null : readItem(bytes);
   }
 
-  /** Values that stood at `path`, the last replaced first; at most `limit`. */
+  /** Returns up to `limit` earlier values of `path`, most recently replaced first. */
   of(path: Path, limit: number): Replaced[] {
     const keys = Array.from(this.#byPath.range(path + NUMBERS_START, path + NUMBERS_END, { reverse: true, limit }));
     return keys.flatMap(([key]) => this.#item(key.slice(path.length)) ?? []);
   }
 
-  /** The first path with `start` <= path < `end` of which something is noted; null: none. */
+  /** Returns the first journalled path with `start` <= path < `end`, or null. */
   firstPath(start: Path, end: Path): Path | null {
     for (const [key, length] of this.#byPath.range(start, end, { limit: 1 }))
       return key.slice(0, new Reader(length).varint());
     return null;
   }
 
-  /** Forgets everything, and that it was kept: for a store that is opened without a journal. */
+  /** Erases the journal and its start time. Used when a store is opened without a journal. */
   clear(): void {
     for (const map of [this.#items, this.#byPath]) {
       for (;;) {
@@ -172,15 +172,15 @@ export class Journal {
   }
 }
 
-/** Behind every number as a key: its first byte says how many follow, seven at most. */
+/** Sorts after every number key, whose first byte is its length (at most seven). */
 const NUMBERS_END = '\x09';
 
 const BYTES = { encode: (bytes: Uint8Array): Uint8Array => bytes, decode: (bytes: Uint8Array): Uint8Array => bytes };
 
-/** About what an entry and its place in the two indexes take. */
+/** The approximate stored size of an entry in both maps. */
 const sizeOf = (path: Path, { body }: Entry): number => 2 * path.length + body.length + 64;
 
-/** Something new says the same: a value that was written again, a chain of additions that goes on. */
+/** True if a new dot carries the entry forward: the same value rewritten, or the same counter chain extended. */
 function isKept(path: Path, entry: Entry, after: readonly Entry[]): boolean {
   const isCounter = parsePath(path).type === 'counter';
   return after.some((other) => {
@@ -190,7 +190,7 @@ function isKept(path: Path, entry: Entry, after: readonly Entry[]): boolean {
   });
 }
 
-/** NaN, which is no other's: the disk had damaged it. */
+/** Returns NaN, which equals no other chain's start, if the entry is corrupt. */
 function beginOf(entry: Entry): number {
   try {
     return chainBegin(entry);
@@ -222,7 +222,7 @@ function writeItem({ path, entry, replacedBy, atMs, before }: Item): Uint8Array 
   return writer.finish();
 }
 
-/** null for what is none: a journal is not worth a store. */
+/** Returns null for a corrupt entry. A corrupt journal must not fail the store. */
 function readItem(bytes: Uint8Array): Item | null {
   try {
     const reader = new Reader(bytes);

@@ -1,11 +1,11 @@
 /**
- * What lives under keys, fields and sets, as a program elsewhere asks for it: a page at a time, or one of them whole.
+ * Lists keys, map fields and set elements for remote clients, either in pages or as one whole value.
  *
- * Everything comes out of one pass over the records, which are read once: `a`, its two fields and the value of each are three
- * records side by side. Where only names are wanted, a large container is left by a jump. A pass may cross a million records
- * that are remembered deletes, or read ten thousand elements, so each of these is a generator that gives others a turn.
+ * Each listing is a single pass that reads each record once. A map's fields and their values are adjacent records. If
+ * only names are needed, the pass seeks past large containers. A pass may cross a million tombstones or read ten
+ * thousand elements, so each function is a generator that yields regularly.
  *
- * As in a scan of the store, what is written meanwhile may be seen or not.
+ * As with a store scan, concurrent writes may or may not be visible.
  */
 import type { Engine } from '../../crdts/engine.ts';
 import { isPresent } from '../../crdts/handles.ts';
@@ -41,45 +41,48 @@ import { valueOf } from './reading.ts';
 import { soundRows } from './sound.ts';
 import type { Subject } from './subject.ts';
 
-/** Records, and bytes of them, that are read before others have their turn: about 2 ms. */
+/** Records or bytes to read between yields: about 2 ms of work. */
 const STEP = 256;
 const STEP_BYTES = 2 ** 18;
 
-/** Elements and fields of one value, also inside each other, and bytes of them. What has more is read in pages. */
+/**
+ * The maximum number of elements and fields in one value, including nested ones, and their maximum size. Larger values
+ * must be read in pages.
+ */
 export const ITEMS_MAX = 10_000;
 export const WHOLE_BYTES_MAX = 8 * 2 ** 20;
 
-/** A page ends with the item that takes it beyond so many bytes. */
+/** The item that takes a page past this size is its last. */
 const PAGE_BYTES = 2 ** 20;
 
-/** Of each container: where a size is asked for, so many records are counted, and then "more". */
+/** The maximum number of records counted per container when sizes are requested. */
 const COUNTED_MAX = 1_000;
-/** A page ends with the item whose records take it beyond so many. */
+/** The item that takes a page past this many records is its last. */
 const PAGE_RECORDS = 10_000;
 
-/** A new scan costs about as much as to read over so many records. */
+/** A seek costs about as much as reading this many records. */
 const PASSED_MAX = 7;
 
 type Turns<Result> = Generator<void, Result>;
 
 type Readable = Pick<Subject, 'engine' | 'seen'>;
 
-/** Where a pass stands. `next` and `leave` say true when others should have a turn. */
+/** The position of a pass. `next` and `leave` return true when the caller should yield. */
 class Cursor {
   readonly #engine: Engine;
   readonly #seen: Subject['seen'];
   #start: Path;
   #end: Path;
   readonly #reverse: boolean;
-  /** Told of records that the disk has damaged, which are passed over; undefined: they throw. */
+  /** Receives the paths of corrupt records, which are skipped. If undefined, a corrupt record throws. */
   readonly #corrupt: ((path: Path) => void) | undefined;
   #rows!: Iterator<readonly [Path, Row]>;
   #sinceTurn = 0;
   #bytesSinceTurn = 0;
-  /** '' behind the last one. */
+  /** '' after the last record. */
   path!: Path;
   row!: Row;
-  /** Of this one, and of those before it. */
+  /** The size of the current record, and of all earlier ones. */
   bytes = 0;
   bytesPassed = 0;
 
@@ -123,7 +126,7 @@ class Cursor {
     return true;
   }
 
-  /** Goes behind all that begins with `prefix`; before it, in reverse. */
+  /** Moves past all paths that start with `prefix`, in the cursor's direction. */
   leave(prefix: Path): boolean {
     let isDue = false;
     for (let passed = 0; this.path.startsWith(prefix); passed++) {
@@ -138,7 +141,7 @@ class Cursor {
   }
 }
 
-/** How much one value may still take. */
+/** The remaining budget for one value. */
 class Room {
   #items = ITEMS_MAX;
   #bytes = WHOLE_BYTES_MAX;
@@ -150,7 +153,7 @@ class Room {
   }
 }
 
-/** Of each type under `place`, where the cursor stands: the type, and with `roomFor` its value, unless it is too large. */
+/** Returns one item per type under `place`, where the cursor must be. With `roomFor`, includes each value that fits. */
 function* thingsAt(cursor: Cursor, place: Path, nowMs: number, roomFor: (() => Room) | null): Turns<TypedValue[]> {
   const things: TypedValue[] = [];
   while (cursor.path.startsWith(place)) {
@@ -168,7 +171,7 @@ function* thingsAt(cursor: Cursor, place: Path, nowMs: number, roomFor: (() => R
   return things;
 }
 
-/** The value of one type. Without a meaning once there is no room left. */
+/** Returns the value of one type. The result is meaningless if `room` runs out. */
 function* wholeAt(cursor: Cursor, thing: Path, type: TypeName, nowMs: number, room: Room): Turns<Value | undefined> {
   if (type === 'map') return yield* mapAt(cursor, thing, nowMs, room);
   if (type === 'set' || type === 'set-remove-wins') return yield* setAt(cursor, thing, nowMs, room);
@@ -188,7 +191,10 @@ function* setAt(cursor: Cursor, set: Path, nowMs: number, room: Room): Turns<Val
   return elements;
 }
 
-/** Each type but the first under one name has its type behind it, as `MapHandle.toObject` names them. A list is an array. */
+/**
+ * If a field has several types, all but the first get the type as a suffix, as in `MapHandle.toObject`. A list becomes
+ * an array.
+ */
 function* mapAt(cursor: Cursor, map: Path, nowMs: number, room: Room): Turns<Value> {
   const fields = new Map<string, Value>();
   while (cursor.path.startsWith(map) && !room.isSpent) {
@@ -202,7 +208,7 @@ function* mapAt(cursor: Cursor, map: Path, nowMs: number, room: Room): Turns<Val
   return valueOfFields(fields);
 }
 
-/** The range of `prefix`, behind `after`; before it, in reverse. */
+/** Returns the part of the range of `prefix` that follows `after`, or precedes it in reverse. */
 function rangeOf(prefix: Path, after: Path | undefined, reverse: boolean): [start: Path, end: Path] {
   const end = endOfPrefix(prefix);
   if (after === undefined) return [prefix, end];
@@ -210,12 +216,12 @@ function rangeOf(prefix: Path, after: Path | undefined, reverse: boolean): [star
   return [after < prefix ? prefix : endOfPrefix(after), end];
 }
 
-/** Where a map's fields are; '' without a key, where the keys are. */
+/** Returns the path prefix of a map's fields, or '' to list keys. */
 const levelOf = ({ key, fields = [] }: ListOptions): Path =>
   key === undefined ? '' : typed(prefixOf(key, fields), 'map');
 
 /**
- * A page of keys, or of the fields of a map, an item for each type, and behind them what the disk has damaged there. Throws `PathTooLong`,
+ * Returns a page of keys or map fields, with one item per type. Corrupt items come last. Throws `PathTooLong`,
  * `InvalidValue`.
  */
 export function* listThings(subject: Subject, options: ListOptions): Turns<ThingPage> {
@@ -246,7 +252,7 @@ export function* listThings(subject: Subject, options: ListOptions): Turns<Thing
       return { items: withCorrupt(items, corruptThings(corrupt, level, last, reverse)), next: last };
     const place = cursor.path.slice(0, endOfName(cursor.path, level.length));
     const name = nameAt(place, level.length);
-    // Types and elements come in their order, also where the names do not.
+    // Types and elements stay in ascending order even if names are reversed.
     const inside = reverse ? new Cursor(subject, place, endOfPrefix(place), false, note) : cursor;
     for (const thing of yield* thingsAt(inside, place, nowMs, roomFor)) {
       const size = hasSizes ? sizeOf(engine, typed(place, thing.type), note) : undefined;
@@ -262,13 +268,15 @@ export function* listThings(subject: Subject, options: ListOptions): Turns<Thing
   return { items: withCorrupt(items, corruptThings(corrupt, level, null, reverse)), next: null };
 }
 
-/** Those behind the others. What could be read of one is none of its value, and of no use to anybody. */
+/**
+ * Appends the corrupt items. They replace any partly read item of the same name and type, whose value would be wrong.
+ */
 function withCorrupt(items: readonly ListedThing[], corrupt: Iterable<ListedThing>): ListedThing[] {
   const named = new Map(Array.from(corrupt, (thing) => [thing.type + thing.name, thing]));
   return [...items.filter(({ type, name }) => !named.has(type + name)), ...named.values()];
 }
 
-/** Those up to the last item of the page: the others come again with the next. */
+/** Yields the corrupt items up to the page's last name. Later ones appear on the next page. */
 function* corruptThings(
   things: ReadonlySet<Path>,
   level: Path,
@@ -283,7 +291,7 @@ function* corruptThings(
   }
 }
 
-/** Where that is damaged as well: a register, as most are. */
+/** Falls back to register, the most common type, if the type byte is corrupt too. */
 function typeOfCorrupt(thing: Path): TypeName {
   try {
     return typeNameOf(thing.charCodeAt(thing.length - 1));
@@ -295,7 +303,7 @@ function typeOfCorrupt(thing: Path): TypeName {
 const sizeOf = (engine: Engine, thing: Path, corrupt: (path: Path) => void): ReturnType<typeof contentsOf> =>
   contentsOf(engine, thing, endOfPrefix(thing), COUNTED_MAX, corrupt);
 
-/** A page of a set. */
+/** Returns a page of a set's elements. */
 export function* listElements(
   subject: Subject,
   key: string,
@@ -317,13 +325,16 @@ export function* listElements(
   return { items, isMore: false };
 }
 
-/** What lives at one place, an item for each type; those that are too large for one answer come without a value. */
+/**
+ * Returns the values under one key or field, one item per type. An item that is too large for one response has no
+ * value.
+ */
 export function* thingsOf(subject: Subject, key: string, fields: readonly string[]): Turns<TypedValue[]> {
   const place = prefixOf(key, fields);
   return yield* thingsAt(new Cursor(subject, place, endOfPrefix(place)), place, subject.nowMs, () => new Room());
 }
 
-/** A set as an array, or a map as an object; undefined: it is too large for one answer. */
+/** Returns a set as an array or a map as an object. Returns undefined if it is too large for one response. */
 export function* wholeOf(subject: Subject, key: string, { fields = [], type }: WholeOptions): Turns<Value | undefined> {
   const thing = typed(prefixOf(key, fields), type);
   const room = new Room();

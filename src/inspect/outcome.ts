@@ -1,11 +1,11 @@
 /**
- * What becomes of each dot of a record when it is read, and why, in words.
+ * Explains, in words, how each dot of a record affects the value that is read.
  *
- * By the functions that the types read with, never beside them: a register's winner is the first in its own order, what an
- * add or remove says is held against what the toggle reads, a counter's chain adds what the counter itself makes of it
- * when all other chains are left out. test/inspect/inspect.test.ts holds every outcome to the value read.
+ * It calls the CRDT types' own read functions instead of duplicating their rules. A register's winner is the first in
+ * the register's order. An add or remove is compared with what the toggle reads. A counter chain contributes what the
+ * counter computes from that chain alone. test/inspect/inspect.test.ts checks every outcome against the value read.
  *
- * All dots of a record are concurrent: an event that had seen another has replaced it.
+ * All dots of a record are concurrent, because an event replaces the events it has seen.
  */
 import type { Actor } from '../../crdts/dot.ts';
 import type { ParsedPath } from '../../crdts/path.ts';
@@ -20,23 +20,26 @@ import { duration } from './subject.ts';
 export interface Judged {
   readonly entry: Entry;
   readonly outcome: Outcome;
-  /** A sentence for people. */
+  /** A human-readable explanation. */
   readonly why: string;
-  /** Of a counter's chain. */
+  /** For a counter chain: its contribution to the sum. */
   readonly sum?: bigint;
 }
 
-/** What a reader goes by, in a sentence. */
+/** A description of each type's conflict rule. */
 export const RULES: Readonly<Record<ParsedPath['type'], string>> = {
-  register: 'of concurrent writes the latest timestamp wins, then the greater event',
-  counter: 'the sum of what each actor added, less what resets had seen of it',
-  flag: 'on while an enable is left that no disable has seen',
-  'flag-disable-wins': 'on while there is an enable and no concurrent disable',
-  set: 'in the set while an add is left that no removal has seen',
-  'set-remove-wins': 'in the set while there is an add and no concurrent removal',
+  register: 'among concurrent writes, the latest timestamp wins, then the greater dot',
+  counter: "the sum of each actor's additions, minus those that a reset had seen",
+  flag: 'on if there is an enable that no disable has seen',
+  'flag-disable-wins': 'on if there is an enable and no concurrent disable',
+  set: 'in the set if there is an add that no removal has seen',
+  'set-remove-wins': 'in the set if there is an add and no concurrent removal',
 };
 
-/** Every dot, those that decide first. `nameOf`: how sentences call the writer of an actor. */
+/**
+ * Explains every dot, starting with those that determine the value. `nameOf` returns the display name of an actor's
+ * node.
+ */
 export function judge(
   type: ParsedPath['type'],
   entries: readonly Entry[],
@@ -58,7 +61,7 @@ function judgeLive(type: ParsedPath['type'], entries: readonly Entry[], nowMs: n
 
 function judgeExpired(entry: Entry, entries: readonly Entry[], nowMs: number): Judged {
   const ago = duration(nowMs - expiryOf(entries));
-  return { entry, outcome: 'expired', why: `its time to live ended ${ago} ago: no read shows it any more` };
+  return { entry, outcome: 'expired', why: `expired ${ago} ago, so reads do not return it` };
 }
 
 function judgeTombstone(entry: Entry, entries: readonly Entry[], nameOf: (actor: Actor) => string): Judged {
@@ -66,8 +69,8 @@ function judgeTombstone(entry: Entry, entries: readonly Entry[], nameOf: (actor:
   const isSurvived = entries.some(({ kind }) => kind === 'live');
   const why =
     entry.body.length > 0
-      ? `a reset: what ${writer} had seen does not count; what was added concurrently does`
-      : `a delete: it removed what ${writer} had seen${isSurvived ? '; what is here besides was written concurrently' : ''}`;
+      ? `a reset: it cancels the additions that ${writer} had seen; concurrent ones still count`
+      : `a delete: it removed what ${writer} had seen${isSurvived ? '; the remaining values were written concurrently' : ''}`;
   return { entry, outcome: 'remembered', why };
 }
 
@@ -81,25 +84,25 @@ function judgeRegister(entries: readonly Entry[], nowMs: number): Judged[] {
   );
   const why =
     others[0] === undefined
-      ? 'the only value: whatever there was before, its writer had seen and replaced'
+      ? 'the only value: its writer had seen and replaced any earlier ones'
       : `concurrent with ${count(others.length, 'other write')}, ${ahead(winner, others[0])}`;
   return [{ entry: winner, outcome: 'wins', why }, ...losers];
 }
 
 const behind = (loser: Entry, winner: Entry): string =>
   loser.time === winner.time
-    ? `with the same timestamp; the winner's event ${greater(winner, loser)}`
+    ? `with the same timestamp; the winner's dot ${greater(winner, loser)}`
     : `and its timestamp is ${earlier(winner, loser)} earlier`;
 
 const ahead = (winner: Entry, next: Entry): string =>
   winner.time === next.time
-    ? `with the same timestamp; its event ${greater(winner, next)}`
+    ? `with the same timestamp; its dot ${greater(winner, next)}`
     : `and its timestamp is the latest, by ${earlier(winner, next)}`;
 
 const greater = (winner: Entry, loser: Entry): string =>
-  winner.n === loser.n ? 'is of the greater actor' : `has the greater number (${winner.n}, not ${loser.n})`;
+  winner.n === loser.n ? 'has the greater actor id' : `has the greater number (${winner.n}, not ${loser.n})`;
 
-/** Timestamps are microseconds: within a millisecond they count events. */
+/** Timestamps are in microseconds, but the part below a millisecond is a logical counter. */
 function earlier(late: Entry, early: Entry): string {
   const ms = wallMsOf(late.time) - wallMsOf(early.time);
   return ms === 0 ? 'less than 1 ms' : duration(ms);
@@ -119,18 +122,22 @@ function judgeToggle(type: ParsedPath['type'], entries: readonly Entry[], nowMs:
   const judged = live.map((entry): Judged => {
     const says = !isOff(entry);
     if (says !== on)
-      return { entry, outcome: 'loses', why: `concurrent with ${count(offs, disable)}: here a ${disable} wins` };
+      return {
+        entry,
+        outcome: 'loses',
+        why: `concurrent with ${count(offs, disable)}, and a ${disable} wins for this type`,
+      };
     if (!says)
       return {
         entry,
         outcome: 'wins',
-        why: `a ${disable}: it wins over every concurrent ${enable}, and is kept for that`,
+        why: `a ${disable}: it is kept so that it wins over any concurrent ${enable}`,
       };
     const others = live.length - 1;
     return {
       entry,
       outcome: 'wins',
-      why: `an ${enable} that no ${disable} has seen${others === 0 ? '' : `, beside ${count(others, 'other')}: one is enough`}`,
+      why: `an ${enable} that no ${disable} has seen${others === 0 ? '' : `, along with ${count(others, 'other')}; one is enough`}`,
     };
   });
   return [
@@ -143,7 +150,7 @@ function judgeToggle(type: ParsedPath['type'], entries: readonly Entry[], nowMs:
 
 const keyOf = ({ actor, begin }: Chain): string => `${actor}${begin}`;
 
-/** A chain stands for itself: the sum is the sum of what each comes to beside what the marks say of it. */
+/** Chains are independent: the counter is the sum of each chain's totals minus what reset tombstones record for it. */
 function judgeCounter(entries: readonly Entry[]): Judged[] {
   const chains = new Map<string, { readonly dots: Entry[]; readonly marks: Entry[] }>();
   for (const entry of ofKind(entries, 'live')) {
@@ -152,32 +159,32 @@ function judgeCounter(entries: readonly Entry[]): Judged[] {
     if (chain === undefined) chains.set(key, { dots: [entry], marks: [] });
     else chain.dots.push(entry);
   }
-  // One mark may name thousands of chains: each is held against its own part alone.
+  // One reset tombstone may name thousands of chains, so give each chain only its own part.
   for (const tombstone of ofKind(entries, 'ghost')) {
     for (const { chain, body } of partsOfMark(tombstone.body))
       chains.get(keyOf(chain))?.marks.push({ ...tombstone, body });
   }
   return [...chains.values()].flatMap(({ dots, marks }) => {
-    // The totals of a chain only grow: the latest of its dots has the greatest.
+    // A chain's totals only grow, so its latest dot has the greatest.
     const [latest, ...copies] = dots.toSorted((a, b) => b.n - a.n) as [Entry, ...Entry[]];
     const whole = counterValue(dots);
     const sum = counterValue([...marks, ...dots]);
     const { plus, minus } = chainOf(latest);
     const totals = minus === 0 ? `${plus} added` : `${plus} added, ${minus} subtracted`;
-    const why = sum === whole ? totals : `${totals}; a reset had seen ${whole - sum} of it, so ${sum} counts`;
+    const why = sum === whole ? totals : `${totals}; a reset cancelled ${whole - sum}, so ${sum} counts`;
     return [
       { entry: latest, outcome: 'counts' as const, why, sum },
       ...copies.map((entry) => ({
         entry,
         outcome: 'loses' as const,
-        why: 'the same chain is here with greater totals: it counts once',
+        why: 'a later dot of the same chain has greater totals, and a chain counts only once',
         sum: 0n,
       })),
     ];
   });
 }
 
-/** What a reset had seen, chain by chain. */
+/** Returns the chains that a reset had seen. */
 export function marksOf({ body }: Entry): Chain[] {
   return readMark(body);
 }

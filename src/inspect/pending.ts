@@ -1,6 +1,6 @@
 /**
- * What is every delete still remembered for, and for whom? One item for each ghost and each counter's mark held here, with
- * what it waits for, in the words of the rule that keeps it (src/sync/tombstones.ts).
+ * Lists the local tombstones and reset tombstones, and explains what each is waiting for. The conditions come from the
+ * garbage collection rule itself (src/sync/tombstones.ts).
  */
 import type { Dot } from '../../crdts/dot.ts';
 import type { Wait } from '../sync/tombstones.ts';
@@ -10,7 +10,7 @@ import type { PageOptions, PendingDelete, PendingDeletes, WaitsFor } from './rep
 import { dotOfToken, dotToken, LIMIT_DEFAULT, placeOf } from './place.ts';
 import { duration, nameOf, namedDot, shortId, type Subject, writerOf } from './subject.ts';
 
-/** Counting costs an index read each. */
+/** Counting is capped because each tombstone costs an index read. */
 const COUNT_MAX = 1_000;
 
 /** Throws `InvalidCursor`, `RecordDamaged`. */
@@ -27,7 +27,7 @@ export function pending(subject: Subject, { after, limit = LIMIT_DEFAULT }: Page
   };
 }
 
-/** null: it has gone meanwhile. */
+/** Returns null if the tombstone has been dropped in the meantime. */
 function explainTombstone(subject: Subject, tombstone: Dot): PendingDelete | null {
   const { engine, told } = subject;
   const path = engine.pathOf(tombstone.actor, tombstone.n);
@@ -59,24 +59,24 @@ function whyOf(subject: Subject, wait: Wait): string {
     case 'member':
       return wait.isMet
         ? `${memberText(subject, wait.node)} is not known to have it${stateOf(subject, wait.node)}`
-        : `${memberText(subject, wait.node)} has not been met since this node started, so nobody knows what it has`;
+        : `${memberText(subject, wait.node)} has not been reached since this node started, so its state is unknown`;
     case 'residue':
-      return 'a round that brings the rest of what its record covers is not complete';
+      return "the anti-entropy round that covers the record's causal context has not completed";
     case 'chain':
-      return `additions of ${writerOf(subject, wait.actor)} that the reset takes away are still part of the counter`;
+      return `the counter still holds additions by ${writerOf(subject, wait.actor)} that the reset cancels`;
     case 'actor':
       return mayWriteText(writerOf(subject, wait.actor), wait.reason);
     case 'clock':
       return (
-        `${memberText(subject, wait.node)} has not told all that it knows of ${writerOf(subject, wait.actor)}, ` +
+        `${memberText(subject, wait.node)} has not reported all it has from ${writerOf(subject, wait.actor)}, ` +
         `whose additions were reset${stateOf(subject, wait.node)}`
       );
     case 'leaf':
       return `${writerOf(subject, wait.actor)}, a leaf, may hold additions that have not arrived`;
     case 'turn':
-      return 'many resets wait: this one is looked at when others are done';
+      return 'queued behind other resets';
     case 'word':
-      return 'this is a leaf: a member has to say that every member has it';
+      return 'this leaf needs a member to confirm that all members have it';
     default:
       return unreachable(wait);
   }
@@ -85,13 +85,13 @@ function whyOf(subject: Subject, wait: Wait): string {
 function mayWriteText(writer: string, reason: MayWrite): string {
   switch (reason) {
     case 'runs':
-      return `${writer} may have added to what was reset before it heard of it: a clock of its own that has the reset is awaited`;
+      return `${writer} may have added to the counter before it saw the reset; waiting for its clock to include the reset`;
     case 'removed':
-      return `${writer} was removed, and not every member has heard of that and sent all it had of it`;
+      return `${writer} was removed, but not every member has seen the removal and forwarded its writes`;
     case 'left':
-      return `${writer} has left, and not all that it had written has arrived`;
+      return `${writer} has left, but some of its writes have not arrived`;
     case 'unknown':
-      return `${writer} may have added to what was reset`;
+      return `${writer} may have added to the counter`;
     default:
       return unreachable(reason);
   }
@@ -99,7 +99,7 @@ function mayWriteText(writer: string, reason: MayWrite): string {
 
 const memberText = ({ identity }: Subject, node: string): string => nameOf(identity, node) ?? shortId(node);
 
-/** How that member is, where that says why one waits. */
+/** Describes the member's state if that explains the wait. */
 function stateOf({ told }: Subject, node: string): string {
   const report = told?.reportOf(node) ?? null;
   if (report === null) return '';

@@ -1,6 +1,6 @@
 /**
- * How answers name the record at a path: its key, the fields on the way, its type, and for a set the element; records of the
- * store itself by what they are about. And cursors: where a page ended, as text that is passed back as it is.
+ * Describes a record's location for reports: its key, fields, type and set element, or the subject of a system record.
+ * Also encodes page cursors as opaque text.
  */
 import { hex, unhex } from '../protocol/terms.ts';
 import { fromByteString, toByteString } from '../../crdts/bytes.ts';
@@ -32,7 +32,7 @@ export function placeOf(path: Path): RecordPlace {
   return { key, ...(fields.length > 0 && { fields }), type, ...(element !== undefined && { element }) };
 }
 
-/** Of a record whose name the disk has damaged: what can be read of it. */
+/** Returns whatever can be decoded from a corrupt path. */
 export function placeOfCorrupt(path: Path): { readonly key: string; readonly type: ParsedPath['type'] } {
   const key = nameOfCorrupt(path);
   try {
@@ -42,7 +42,7 @@ export function placeOfCorrupt(path: Path): { readonly key: string; readonly typ
   }
 }
 
-/** The name that begins at `at`, of a record that the disk has damaged: what is no text in it is shown as such. */
+/** Returns the name at offset `at` of a corrupt path. Invalid UTF-8 becomes replacement characters. */
 export function nameOfCorrupt(path: Path, at = 0): string {
   try {
     return nameAt(path, at);
@@ -61,16 +61,16 @@ const ABOUT: readonly (readonly [prefix: Path, what: string])[] = [
 
 function aboutOf(path: Path): string {
   const [prefix, what] = ABOUT.find(([start]) => path.startsWith(start)) ?? [SYSTEM, 'record'];
-  // Printable whatever it is: some of it comes from peers.
+  // Replace unprintable characters, because the path may come from a peer.
   return `${what} ${path.slice(prefix.length).replace(/[^\x21-\x7e]/g, '?')}`;
 }
 
-/** Where everything under a key, or a field within it, begins. Throws `PathTooLong`, `InvalidValue`. */
+/** Returns the path prefix of everything under a key or a nested field. Throws `PathTooLong`, `InvalidValue`. */
 export function prefixOf(key: string, fields: readonly string[]): Path {
   return fields.reduce((prefix, field) => fieldPrefix(typed(prefix, 'map'), field), keyPrefix(key));
 }
 
-/** A path as text. */
+/** Encodes a path as text. */
 export const pathToken = (path: Path): string => hex(fromByteString(path));
 
 /** Throws `InvalidCursor`. */
@@ -95,13 +95,13 @@ export function actorOfToken(token: string): Actor {
 }
 
 export const invalidCursor = (): HearsayError =>
-  new HearsayError('InvalidCursor', 'this is no place to go on from: pass the `next` of a page of the same question');
+  new HearsayError('InvalidCursor', 'Invalid cursor. Pass the `next` value of a page from the same query.');
 
-/** How much of users' values an answer carries: they may have 1 MiB each. */
+/** Limits the bytes of user values in one response. Each value can be up to 1 MiB. */
 export class ValueBudget {
   #left: number;
 
-  /** `bytes`: the value that takes it beyond these is the last. */
+  /** The value that exceeds `bytes` is the last one included. */
   constructor(bytes: number) {
     this.#left = bytes;
   }
@@ -110,7 +110,7 @@ export class ValueBudget {
     return this.#left <= 0;
   }
 
-  /** The value of these many bytes, or, where there is no room for it, its size. */
+  /** Returns the value, or only its size if the budget is spent. */
   value(bytes: number, read: () => Value): { value: Value } | { valueBytes: number } {
     if (this.isSpent) return { valueBytes: bytes };
     this.spend(bytes);
@@ -122,7 +122,7 @@ export class ValueBudget {
   }
 }
 
-/** An answer ends with the record that takes it beyond so many bytes of values. */
+/** The record that takes a response past this many bytes of values is its last. */
 export const VALUES_BYTES = 2 ** 20;
 
 export const LIMIT_DEFAULT = 100;

@@ -1,7 +1,7 @@
 /**
- * Reading on behind what a disk has damaged: the records that can be read, and the names of those that cannot. A record is damaged, too, where
- * its row can be read, and a value in it or its name makes no sense. Who wants all or nothing reads `soundRows` (sound.ts), which throws at
- * the first of them.
+ * Reads past corruption: yields the readable records and reports the paths of the others. A record also counts as
+ * corrupt if its row decodes but its path or a value is invalid. For all-or-nothing reads use `soundRows` (sound.ts),
+ * which throws at the first corrupt record.
  */
 import { DotIndex } from '../../crdts/dot-index.ts';
 import { type Engine, isCorruptionError } from '../../crdts/engine.ts';
@@ -15,11 +15,11 @@ export interface ReadableRange {
   readonly start: Path;
   readonly end: Path;
   readonly reverse?: boolean | undefined;
-  /** Told of each record that cannot be read, in its place. */
+  /** Called for each corrupt record, in scan order. */
   readonly corrupt: (path: Path) => void;
 }
 
-/** As `engine.rows`. */
+/** Like `engine.rows`, but skips corrupt records. */
 export function* readableRows(
   engine: Engine,
   { start, end, reverse, corrupt }: ReadableRange,
@@ -30,7 +30,7 @@ export function* readableRows(
   }
 }
 
-/** As `engine.rows`; null for each record that cannot be read. */
+/** Like `engine.rows`, but yields a null row for each corrupt record. */
 export function* rowsOrGaps(
   engine: Engine,
   start: Path,
@@ -49,7 +49,7 @@ export function* rowsOrGaps(
     } catch (error) {
       gap = gapOf(error, start, end);
     }
-    // It was read ahead with others that are good.
+    // The failed read-ahead may have included good records before the gap.
     if (reverse) yield* rowsOrGaps(engine, gap.end, end, true);
     else yield* rowsOrGaps(engine, start, gap.start);
     const paths = gap.paths ?? pathsIn(engine, gap);
@@ -63,11 +63,11 @@ export function* rowsOrGaps(
 interface Gap {
   readonly start: Path;
   readonly end: Path;
-  /** Of the records in it, where that is known. */
+  /** The paths of the records in the gap, if known. */
   readonly paths: readonly Path[] | null;
 }
 
-/** In the keys of a store, before the path of a record: what it is, and the shard. */
+/** The length of the storage key prefix before a record's path: the key space and the shard. */
 const PREFIX_CHARS = 3;
 
 function gapOf(error: unknown, from: Path, to: Path): Gap {
@@ -79,13 +79,13 @@ function gapOf(error: unknown, from: Path, to: Path): Gap {
   const { start, end } = facts ?? {};
   if ((error as HearsayError).code !== 'PageDamaged' || typeof start !== 'string' || typeof end !== 'string')
     throw error;
-  // Of the first and last of the records: what is damaged may begin before them, and end behind.
+  // The corrupt range may start before the first record or end after the last.
   const path = (key: string, otherwise: Path): Path => (key.startsWith('r') ? key.slice(PREFIX_CHARS) : otherwise);
   const [first, last] = [path(start, from), path(end, to)];
   return { start: first > from ? first : from, end: last < to ? last : to, paths: null };
 }
 
-/** What the index of events says of the records there, as far as that can be read; in order. */
+/** Returns the sorted paths in the gap, according to the readable part of the dot index. */
 function pathsIn({ store, shard }: Engine, { start, end }: Gap): Path[] {
   const readable: OrderedStore = {
     get: (key) => store.get(key),
@@ -99,7 +99,7 @@ function pathsIn({ store, shard }: Engine, { start, end }: Gap): Path[] {
   return [...paths].sort();
 }
 
-/** As `store.range`, without what is on damaged pages. */
+/** Like `store.range`, but skips corrupt pages. */
 export function* behindCorruption(
   store: OrderedStore,
   start: Key,

@@ -1,4 +1,4 @@
-/** What a record reads as, by the rule of its type. */
+/** Computes a record's value by the rule of its type. */
 import type { ParsedPath } from '../../crdts/path.ts';
 import type { Entry } from '../../crdts/record.ts';
 import { counterValue, isCounterPresent } from '../../crdts/types/counter.ts';
@@ -7,7 +7,10 @@ import { isOn } from '../../crdts/types/toggle.ts';
 import type { Value } from '../../crdts/value.ts';
 import { unreachable } from '../protocol/unreachable.ts';
 
-/** A register's value, a counter's sum (a bigint beyond ±(2^53 − 1)), true for what is on; undefined where nothing is present. */
+/**
+ * Returns a register's value, a counter's sum (a bigint beyond ±(2^53 − 1)), or true for a flag or element that is on.
+ * Returns undefined if there is no value.
+ */
 export function valueOf(type: ParsedPath['type'], entries: readonly Entry[], nowMs: number): Value | undefined {
   switch (type) {
     case 'register':
@@ -24,5 +27,5 @@ export function valueOf(type: ParsedPath['type'], entries: readonly Entry[], now
   }
 }
 
-/** A number where that is exact. */
+/** Converts to a number if that is exact. */
 export const plainNumber = (sum: bigint): number | bigint => (Number.isSafeInteger(Number(sum)) ? Number(sum) : sum);

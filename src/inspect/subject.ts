@@ -1,8 +1,9 @@
 /**
- * What is looked into: a replica, as far as the questions of this folder need it, and names for people.
+ * The view of a replica that the queries in this directory need, and helpers for display names.
  *
- * The answers are made of the very functions that decide: the types' own reading (crdts/types), the ghosts' own condition
- * (src/sync/tombstones.ts), the clocks that peers have told. Nothing here decides anything a second time, and nothing writes.
+ * Queries use the same code and data that make the real decisions: the CRDT read functions (crdts/types), the tombstone
+ * garbage collection rule (src/sync/tombstones.ts) and the clocks that peers have advertised. They duplicate no rule
+ * and never write.
  */
 import type { PeerReport } from '../protocol/terms.ts';
 import { type Actor, type Dot, formatActor, formatDot } from '../../crdts/dot.ts';
@@ -18,26 +19,26 @@ import type { Journal } from './journal.ts';
 
 export interface Subject {
   readonly engine: Engine;
-  /** What is to be read of a record: nothing, while it is being removed with much else. */
+  /** Returns the record's visible entries, hiding those that a sliced removal covers. */
   readonly seen: (path: Path, entries: readonly Entry[]) => readonly Entry[];
   readonly identity: Identity;
-  /** Ids of the members that count, in order. */
+  /** Ids of the current members, sorted. */
   readonly members: readonly string[];
   readonly journal: Journal;
-  /** What peers have told; null where no node runs, and a directory is looked into. */
+  /** What peers have advertised. Null for a read-only store. */
   readonly told: Told | null;
-  /** As `ReplicaOptions.hash`. */
+  /** See `ReplicaOptions.hash`. */
   readonly hash: (bytes: Uint8Array) => Uint8Array;
-  /** Wall time. */
+  /** Wall-clock time. */
   readonly nowMs: number;
 }
 
 export interface Told {
-  /** The last clock of another member that is known; undefined: it was not met in this run. */
+  /** Returns a member's last known clock, or undefined if it has not been reached in this run. */
   clockOf(node: string): PeerClock | undefined;
-  /** What a ghost is kept for. */
+  /** Returns what a tombstone is waiting for. */
   waitsOf(tombstone: Dot): readonly Wait[];
-  /** How another member looks from here. */
+  /** Returns this node's view of another member. */
   reportOf(node: string): PeerReport | null;
 }
 
@@ -56,19 +57,19 @@ export function namedDot({ identity, nowMs }: Subject, { actor, n, time }: Dot &
 
 export const isAhead = (time: Timestamp, nowMs: number): boolean => time > (nowMs + AHEAD_MAX_MS) * 1000;
 
-/** What people call a node; null of an unknown one. */
+/** Returns a node's display name, or null if it is unknown. */
 export const nameOf = (identity: Identity, node: string | null): string | null =>
   node === null
     ? null
     : (identity.nodes().get(node)?.entry.name ?? (node === identity.node ? identity.self.name : null));
 
-/** For sentences: the name of the node behind an actor, or what is known instead. */
+/** Returns the display name of an actor's node, falling back to a node or actor id. */
 export function writerOf({ identity }: Subject, actor: Actor): string {
   const node = identity.nodeOf(actor);
   return nameOf(identity, node) ?? (node === null ? `an unknown node (actor ${formatActor(actor)})` : shortId(node));
 }
 
-/** Enough of an id to tell nodes apart. */
+/** Shortens a node id for display. */
 export const shortId = (node: string): string => node.slice(0, 8);
 
 const UNITS: readonly (readonly [name: string, ms: number])[] = [
@@ -77,7 +78,7 @@ const UNITS: readonly (readonly [name: string, ms: number])[] = [
   ['min', 60_000],
 ];
 
-/** How long, to two units at most: `3.2 s`, `4 min 10 s`, `23 h 59 min`. */
+/** Formats a duration in at most two units: `3.2 s`, `4 min 10 s`, `23 h 59 min`. */
 export function duration(ms: number): string {
   if (ms < 1_000) return `${Math.round(ms)} ms`;
   if (ms < 60_000) return `${Math.floor(ms / 100) / 10} s`;

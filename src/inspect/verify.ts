@@ -1,20 +1,22 @@
 /**
- * Verify: reads everything that a store holds, and holds its parts against each other. It changes nothing.
+ * Verification reads the whole store and cross-checks its parts. It changes nothing.
  *
- * A disk that rots does not say so. What it has spoilt is noticed by whoever reads it, or by the scrub (src/repair/guard.ts),
- * which takes hours for a large store and heals without asking. This says at once what is damaged, and what that means.
+ * Disk corruption is silent. It is normally found by a read or by the scrub (src/repair/guard.ts), which takes hours on
+ * a large store and repairs automatically. Verification reports on demand what is corrupt and what the consequences
+ * are.
  *
- *     records ──▶ readable? its events seen by the clock, in the dot index, among the ghosts, in the expiry index?
- *        └─ sum of hashes ──▶ is it the fingerprint that is stored?
- *     indexes ──▶ as many entries as records have asked for? else each is looked up: which record has vanished?
- *     residue ──▶ is all that records are covered by in the union, from which it is known that there is residue?
+ *     records ──▶ readable? are their dots in the clock, the dot index, the tombstone index and the expiry index?
+ *        └─ sum of hashes ──▶ equal to the stored fingerprint?
+ *     indexes ──▶ as many entries as the records require? if not, look up each entry to find the missing record
+ *     causal contexts ──▶ is each record's context contained in the store's union of them?
  *
- * Always true: it reads a snapshot, so that it sees one state whatever is written meanwhile; it reads in short steps, and
- * whoever drives the generator may pause between any two; what it remembers is bounded (`FINDINGS_MAX`).
+ * Invariants: it reads a snapshot, so concurrent writes do not affect it. It works in short steps, and the caller may
+ * pause between any two. Its memory is bounded (`FINDINGS_MAX`).
  *
- * Weakness: payload bytes that were changed into others that make sense show in the fingerprint alone, and nobody can tell
- * from one copy which record it is (a repair can, with a peer's: src/repair/record-repair.ts). Dots that are in the clock and held nowhere were replaced or forgotten, as far as a single
- * replica can tell; where their record has vanished with its index entries, the fingerprint shows it too.
+ * Limitations: a payload that was changed into another valid payload shows only in the fingerprint. One replica cannot
+ * tell which record changed, but a repair with a peer can (src/repair/record-repair.ts). A dot that is in the clock but
+ * in no record is assumed to be overwritten or garbage-collected. If its record vanished together with its index
+ * entries, only the fingerprint shows that.
  */
 import { corruptionOf } from './corruption.ts';
 import { hex } from '../protocol/terms.ts';
@@ -35,72 +37,69 @@ import { KEY_SPACES } from '../sync/key-spaces.ts';
 import type { VerifyFinding, VerifyProgress, VerifyReport } from './reports.ts';
 import { placeOf } from './place.ts';
 
-/** What can be wrong, and what that means. The names are API. */
+/** The kinds of finding and their meanings. The names are public API. */
 export const MEANINGS = {
-  'record-unreadable': 'the bytes of this record make no sense: what it held is lost here',
-  'payload-unreadable': 'a value in this record makes no sense: it is lost here',
-  'path-unreadable': 'a record lies under a name that makes no sense: what it held is lost here',
-  'record-missing':
-    'the dot index names an event of this record that is not there: the record, or a part of it, has vanished',
-  'dot-unindexed': 'the dot index does not name this event: peers that lack it would not be sent it',
-  'dot-unseen':
-    'the clock does not contain this event: it was damaged itself, and peers send again what it should contain',
-  'dot-unknown': 'the record holds an event that never was one: what it held is lost here',
-  'dot-twice': 'the record holds one event twice',
-  'ghost-unindexed': 'this delete is not on the list of those to be forgotten: it would be remembered for good',
-  'ghost-stray': 'the list of deletes to be forgotten names one that is not there',
-  'expiry-unindexed': 'the time to live of this record is not on the list: it would be hidden, and never removed',
-  'expiry-stray': 'the list of what expires names a record that is not there, or does not expire then',
-  'empty-record': 'this record holds nothing at all: it takes up room',
-  'empty-unindexed':
-    'this record is kept for its residue alone, and is not on the list of those: it would stay for good',
+  'record-unreadable': 'the record cannot be decoded; its contents are lost on this node',
+  'payload-unreadable': 'a value in the record cannot be decoded; it is lost on this node',
+  'path-unreadable': "the record's path cannot be decoded; its contents are lost on this node",
+  'record-missing': 'the dot index lists an event that the record lacks; all or part of the record is missing',
+  'dot-unindexed': 'the dot index lacks this event, so it would not be sent to peers that need it',
+  'dot-unseen': 'the clock is corrupt and lacks this event; peers resend the events that it lacks',
+  'dot-unknown': 'the record holds an event that never existed; its contents are lost on this node',
+  'dot-twice': 'the record holds the same event twice',
+  'ghost-unindexed': 'the tombstone index lacks this tombstone, so it would never be garbage-collected',
+  'ghost-stray': 'the tombstone index lists a tombstone that does not exist',
+  'expiry-unindexed': 'the expiry index lacks this record, so on expiry it would be hidden but never removed',
+  'expiry-stray': 'the expiry index lists a record that does not exist or has a different expiry',
+  'empty-record': 'the record is empty and wastes space',
+  'empty-unindexed': 'the record holds only a causal context and is not indexed as such, so it would never be removed',
   'residue-unaccounted':
-    'this record is covered by events of which the store does not know that it has residue: replicas may seem equal that are not',
-  'floor-broken': 'the floor of an actor does not begin at its first event',
-  'file-unreadable': 'the file itself is damaged, below the records: what comes behind the damage was not looked at',
-  'key-unknown': 'an entry belongs to no part of a store',
+    "the store does not track this record's causal context, so replicas that differ may appear equal",
+  'floor-broken': "an actor's GC watermark does not start at its first event",
+  'file-unreadable': 'the data file itself is corrupt; data after the corruption was not checked',
+  'key-unknown': 'an entry is outside all known key spaces',
   'fingerprint-differs':
-    'the records do not sum up to the fingerprint that was kept with them: a value has changed into another, or a record has vanished with all that refers to it',
+    'the records do not match the stored fingerprint; a value has changed, or a record is missing along with its index entries',
 } as const;
 
 export type Wrong = keyof typeof MEANINGS;
 
 export interface Finding {
   readonly what: Wrong;
-  /** Of the record; of an unknown entry its key; null for what concerns the store as a whole. */
+  /** The record's path, the key of an unknown entry, or null for a finding about the whole store. */
   readonly path: Path | null;
   readonly dot?: Dot;
 }
 
 export interface Verified {
   readonly records: number;
-  /** Events held, live ones and deletes. */
+  /** The number of stored dots, including tombstones. */
   readonly dots: number;
   readonly ghosts: number;
-  /** Of keys and values of records. */
+  /** The total size of the records' paths and values. */
   readonly bytes: number;
-  /** The sum over the records, and what is stored; null: none is. */
+  /** The computed fingerprint, and the stored one (null if none is stored). */
   readonly fingerprint: Uint8Array;
   readonly storedFingerprint: Uint8Array | null;
-  /** The first `FINDINGS_MAX`. */
+  /** The first `FINDINGS_MAX` findings. */
   readonly findings: readonly Finding[];
   readonly counts: Readonly<Partial<Record<Wrong, number>>>;
 }
 
-/** Findings that are told one by one; all are counted. */
+/** The maximum number of findings listed individually. All are counted. */
 export const FINDINGS_MAX = 1_000;
-/** Records, or entries, read in a step: about 2 ms. */
+/** Records or index entries read per step: about 2 ms of work. */
 const STEP = 256;
 
-/** `refuseDamaged`: as of a storage, where it has one. */
+/** `refuseDamaged` is the storage method of that name, if the storage has it. */
 type Verifiable = OrderedStore & { readonly refuseDamaged?: () => void };
 
 const KEYS_END: Key = '\u0100';
 const NO_COUNTS = { dots: 0, ghosts: 0, expiries: 0 };
 
 /**
- * Checks `store`, on which `engine` reads, both a snapshot. `hash` as of `ReplicaOptions`. Yields after each step of about
- * 2 ms, and returns what it found.
+ * Verifies the snapshot `store`, which `engine` must also read. `hash` is `ReplicaOptions.hash`. Yields after each step
+ * of about 2 ms and returns the findings.
  */
 export function* verify(
   store: Verifiable,
@@ -110,7 +109,7 @@ export function* verify(
   return yield* new Verification(store, engine, hash).run();
 }
 
-/** What was found, for people and programs. */
+/** Converts the findings into the public report. */
 export function reportOf(verified: Verified): VerifyReport {
   const { records, dots, ghosts, bytes, fingerprint, storedFingerprint, findings, counts } = verified;
   return {
@@ -143,11 +142,11 @@ class Verification {
   readonly #findings: Finding[] = [];
   readonly #counts: Partial<Record<Wrong, number>> = {};
   #findingCount = 0;
-  /** All that residue is known of, and the clock. */
+  /** The union of the clock and all known per-record causal contexts. */
   readonly #causalContext: Clock;
-  /** Numbers of shared residue that was found to lie within it. */
+  /** The numbers of the shared causal contexts already found to be within that union. */
   readonly #accounted = new Set<number>();
-  /** What the indexes hold for the records, where all is well. */
+  /** The number of entries that each index should have for the records read. */
   readonly #expected = { ...NO_COUNTS };
   #records = 0;
   #bytes = 0;
@@ -168,10 +167,10 @@ class Verification {
     let stored: Uint8Array | null = null;
     try {
       stored = yield* this.#readAll();
-      // All records may be there, and the file be damaged all the same.
+      // The file can be corrupt even if all records are present.
       this.#store.refuseDamaged?.();
     } catch (error) {
-      // There is no way around the page that cannot be read, and no record to name.
+      // The scan cannot skip an unreadable page, and there is no record to name.
       if (!(error instanceof HearsayError) || error.code !== 'PageDamaged') throw error;
       this.#found('file-unreadable', null);
     }
@@ -187,7 +186,7 @@ class Verification {
     };
   }
 
-  /** Returns the fingerprint that is stored. */
+  /** Returns the stored fingerprint. */
   *#readAll(): Generator<VerifyProgress, Uint8Array | null> {
     yield* this.#readRecords();
     yield* this.#readIndex(
@@ -280,8 +279,8 @@ class Verification {
   }
 
   /**
-   * Every entry that a record asked for is in the index. Where it has no others, all of them are right; else each is looked
-   * at. (No two records ask for the same one: of an entry that is there, one path is the right one.)
+   * The index is known to contain the `expected` entries that records require. If it has no others, it is correct.
+   * Otherwise each entry is checked. (No two records require the same entry, because an entry refers to one path.)
    */
   *#readIndex<Value>(
     read: () => Iterable<readonly [Key, Value]>,
@@ -305,7 +304,7 @@ class Verification {
   #checkDot(key: Key, path: Path): void {
     const dot = dotOfKey(key);
     const row = this.#engine.storedRow(path);
-    // What cannot be read was told already.
+    // An unreadable record has already been reported.
     if (row !== null && entryOf(row, dot) === undefined) this.#found('record-missing', path, dot);
   }
 
