@@ -31,7 +31,7 @@ export function checkOptions(options: OpenOptions): Config {
   checkOptionNames(options);
   const { dir, storage, durability, name = defaultName(), role = 'member' } = options;
   if ((dir === undefined) === (storage === undefined)) {
-    throw invalid('dir', dir, "given unless storage is ('memory' or a Storage object), but not both");
+    throw invalid('dir', dir, "a directory path, or omitted if storage is set ('memory' or a Storage object)");
   }
   if (dir !== undefined) check('dir', dir, typeof dir === 'string' && dir !== '', 'a directory path');
   if (storage !== undefined) check('storage', storage, isStorage(storage), "'memory' or a Storage object");

@@ -5,8 +5,8 @@
  * after a restart until a member is reached. So the dots of each write are recorded here, committed with the write, and removed
  * when the clock of a member contains them.
  *
- * Always true: the count is 0 only if members have reported every write. It is exact, with one exception: beyond `GROUPS_MAX`, writes
- * share a group, and a group that is partly sent may count as more writes than remain in it.
+ * Invariant: the count is 0 only if members have reported every write. It is exact, with one exception: beyond
+ * `GROUPS_MAX`, writes share a group, and a group that is partly sent may count as more writes than remain in it.
  */
 import { Reader, Writer } from '../../crdts/bytes.ts';
 import { Clock, dotCountOf } from '../../crdts/clock.ts';
@@ -88,7 +88,7 @@ export class UnsentWrites {
     this.add(dots, dotCountOf(dots));
   }
 
-  /** Those of the dots that this leaf has written to the user's keys, and still holds. */
+  /** Returns the `dots` that this leaf wrote to user keys and still holds. */
   writtenAmong(dots: Clock): Clock {
     const [own, found] = [new Clock(), new Clock()];
     dots.forEach((actor, from, to) => this.#isOwn(actor) && own.add(actor, from, to));

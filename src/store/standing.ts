@@ -167,4 +167,4 @@ const hasMember = (links: readonly LinkStatus[]): boolean =>
   links.some(({ role, state }) => role === 'member' && (state === 'equal' || state === 'syncing'));
 
 const linksText = (links: readonly LinkStatus[]): string =>
-  links.map(({ name, state }) => `${name ?? 'somebody'}: ${state}`).join(', ') || 'no peer is connected';
+  links.map(({ name, state }) => `${name ?? 'unknown'}: ${state}`).join(', ') || 'no peer is connected';

@@ -54,7 +54,12 @@ export function checkWriteOptions(options: WriteOptions): Demand {
 }
 
 export function checkWait({ timeoutMs, signal }: WaitOptions): void {
-  check('timeoutMs', timeoutMs, timeoutMs === undefined || isCount(timeoutMs, 1, 2 ** 31 - 1), 'milliseconds');
+  check(
+    'timeoutMs',
+    timeoutMs,
+    timeoutMs === undefined || isCount(timeoutMs, 1, 2 ** 31 - 1),
+    'an integer from 1 to 2^31-1',
+  );
   check('signal', signal, signal === undefined || signal instanceof AbortSignal, 'an AbortSignal');
 }
 

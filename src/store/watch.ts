@@ -120,7 +120,7 @@ export class Watch implements AsyncIterableIterator<WatchItem, undefined> {
 
   /** Throws `InvalidClock`, `InvalidOption`, `PathTooLong`. */
   constructor(host: WatchHost, prefix: string, { since, signal, bufferMax = WATCH_BUFFER_DEFAULT }: WatchOptions) {
-    check('prefix', prefix, typeof prefix === 'string', 'text');
+    check('prefix', prefix, typeof prefix === 'string', 'a string');
     check('since', since, since === undefined || typeof since === 'string', 'the clock of a watch item');
     check('bufferMax', bufferMax, isCount(bufferMax, 1, WATCH_BUFFER_MAX), 'an integer from 1 to 1,000,000');
     check('signal', signal, signal === undefined || signal instanceof AbortSignal, 'an AbortSignal');
