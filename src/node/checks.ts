@@ -19,8 +19,12 @@ export function check(option: string, value: unknown, holds: boolean, expected: 
 /** Throws `InvalidOption` for any option that is not in `names`. */
 export function checkNames(options: object, names: readonly string[]): void {
   for (const name of Object.keys(options)) {
-    if (!names.includes(name)) throw invalid(name, name, `one of ${names.join(', ')}`);
+    if (!names.includes(name)) throw unknownOption(name, names);
   }
+}
+
+export function unknownOption(option: string, names: readonly string[]): HearsayError {
+  return new HearsayError('InvalidOption', `Unknown option ${option}. Valid options: ${names.join(', ')}.`, { option });
 }
 
 /** Validates the single option that a handle method accepts. Throws `InvalidOption`. */

@@ -12,7 +12,7 @@ import type { JournalBounds } from '../inspect/journal.ts';
 import { NAME_CHARS_MAX } from '../protocol/messages.ts';
 import type { Pace, Role } from '../protocol/terms.ts';
 import { type Level, requiredCount } from '../quorum/levels.ts';
-import { check, checkNames, hasMethods, invalid, isCount, isList, isText, LIST_MAX } from './checks.ts';
+import { check, checkNames, hasMethods, invalid, isCount, isList, isText, LIST_MAX, unknownOption } from './checks.ts';
 import { type Logger, silent } from './logger.ts';
 
 export interface OpenOptions {
@@ -341,7 +341,7 @@ function checkPace(pace: PaceName | Partial<Pace>): Partial<Pace> {
   check('pace', pace, typeof pace === 'object' && pace !== null, expected);
   for (const [name, ms] of Object.entries(pace)) {
     const least = PACE_MIN[name as keyof Pace];
-    if (least === undefined) throw invalid(`pace.${name}`, name, `one of ${Object.keys(PACE_MIN).join(', ')}`);
+    if (least === undefined) throw unknownOption(`pace.${name}`, Object.keys(PACE_MIN));
     const isPossible = typeof ms === 'number' && ms >= least && ms <= PACE_MS_MAX;
     check(`pace.${name}`, ms, isPossible, `from ${least} to ${PACE_MS_MAX} ms`);
   }
