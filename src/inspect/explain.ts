@@ -122,7 +122,7 @@ function explainDot(
     ...(expires !== 0 && { expiresMs: expires }),
     outcome,
     why: isAhead(entry.time, subject.nowMs) ? `${why}; ${aheadText(subject, entry)}` : why,
-    ...tabCoordinator(subject, entry),
+    ...holdersOfDot(subject, entry),
   };
 }
 
@@ -166,7 +166,7 @@ const seenBy = (subject: Subject, entry: Entry): SeenChain[] =>
   }));
 
 /** Reports which members have a dot. */
-export function tabCoordinator(
+export function holdersOfDot(
   { engine, identity, members, told }: Subject,
   { actor, n }: Dot,
 ): Pick<ExplainedDot, 'holders' | 'missing' | 'unknown'> {
