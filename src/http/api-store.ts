@@ -1,21 +1,21 @@
 /**
- * What the HTTP API needs of a store, and no more. The edge stands below the store and may not import it; the store that
- * `open()` gives satisfies this by its shape.
+ * The part of a store that the HTTP API uses. This layer is below the store and must not import it. The store returned
+ * by `open()` satisfies these interfaces structurally.
  */
 import type { Place, ScanOptions } from '../../crdts/handles.ts';
 import type { TypeName } from '../../crdts/path.ts';
 import type { Value } from '../../crdts/value.ts';
 
-/** What a write returns: resolves once it is durable, to the names of its events, and of the members that were waited for. */
+/** The result of a write. Resolves when the write is durable, with its dots and the members that acknowledged it. */
 export interface Writes extends PromiseLike<Written> {
-  /** Of a removal of much, which takes a while: resolves once nothing can stop it. */
+  /** For a large, slow removal: resolves once the removal is certain to complete. */
   readonly noted?: (() => Promise<void>) | undefined;
 }
 
 export interface Written {
   readonly dots: readonly string[];
   readonly acknowledged: readonly string[];
-  /** Where there may be a million events: the last of them alone. */
+  /** Returns only the last `count` dots. A large removal can have a million. */
   readonly latest?: (count: number) => readonly string[];
 }
 
@@ -29,7 +29,7 @@ export interface Waiting {
 }
 
 export interface ApiPlaces {
-  /** Everything under one key. Throws `PathTooLong`, `InvalidValue`. */
+  /** Returns a handle for everything under one key. Throws `PathTooLong`, `InvalidValue`. */
   key(key: string): Place<Writes>;
 }
 
@@ -41,7 +41,7 @@ export interface ApiSession {
 export interface ApiStatus {
   readonly node: string;
   readonly state: string;
-  /** It answers with more than what it held when it started. */
+  /** True once the node has compared clocks with another member since it started, or if it is alone. */
   readonly isReady: boolean;
   readonly isRemoved: boolean;
   readonly members: readonly object[];
@@ -62,7 +62,7 @@ interface Typed {
   readonly type: TypeName;
 }
 
-/** What lives under a name, as one type. */
+/** One entry of a listing: a name with one type. */
 interface ApiThing {
   readonly name: string;
   readonly type: TypeName;
@@ -76,7 +76,7 @@ interface Slow {
   readonly signal?: AbortSignal | undefined;
 }
 
-/** Answers are plain values, as the library's `Inspector` has them; docs/reference/HTTP.md tells their fields. */
+/** Results are the plain values of the library's `Inspector`. docs/reference/HTTP.md lists their fields. */
 export interface ApiInspector {
   explain(
     key: string,
@@ -121,7 +121,7 @@ export interface ApiInspector {
   whole(key: string, options: Typed & Slow): Promise<Value | undefined>;
 }
 
-/** One thing of an export. */
+/** One item of an export. */
 export interface ApiItem {
   readonly key: string;
   readonly fields?: readonly string[] | undefined;
@@ -133,18 +133,20 @@ export interface ApiItem {
 
 export interface ApiStore extends ApiPlaces {
   inspect(): ApiInspector;
-  /** What was durable at one instant, as a backup file. `since`: of an earlier one. */
+  /**
+   * Streams a backup file of what was durable at one instant. `since` names an earlier backup, for an incremental one.
+   */
   backup(options: Slow & { readonly since: string | undefined }): AsyncIterable<Uint8Array>;
   export(options: Slow & { readonly prefix: string }): AsyncIterable<ApiItem>;
-  /** Makes things be so, in one batch. */
+  /** Writes the items in one batch. */
   import(items: readonly ApiItem[]): Promise<object>;
-  /** The same store, whose writes ask for more. */
+  /** Returns a view of the store whose writes use these options. */
   with(options: Waiting & { readonly w?: Level | undefined; readonly operationId?: string | undefined }): ApiPlaces;
-  /** Brings what `r` members have under the key here. */
+  /** Pulls what `r` members have under the key into this store. */
   refresh(key: string, options: Waiting & { readonly r: Level }): Promise<unknown>;
-  /** Resolves once this store has what the token's session had seen. */
+  /** Resolves once this store has everything that the token's session has seen. */
   session(options: Waiting & { readonly token?: string | undefined }): Promise<ApiSession>;
-  /** On which members what is under the key is. */
+  /** Reports which members hold everything under the key. */
   copies(key: string): {
     readonly events: number;
     readonly holders: readonly string[];
@@ -160,50 +162,53 @@ export interface ApiStore extends ApiPlaces {
   }): Promise<string>;
   revokeToken(id: string): Promise<void>;
   keys(prefix: string, options: ScanOptions): Iterable<string>;
-  /** Ends when the signal is aborted and when the store is closed. Throws `InvalidClock` for a `since` that is none. */
+  /** Ends when the signal is aborted or the store closes. Throws `InvalidClock` if `since` is malformed. */
   watch(prefix: string, options: WatchOptions): ApiWatch;
-  /** For people and programs; plain JSON values. */
+  /** Returns the node's status as plain JSON values. */
   status(): ApiStatus;
 }
 
 export interface WatchOptions {
-  /** The `clock` of an item that was seen, or `start` for all there is first; absent: from now on. */
+  /** The `clock` of an item to resume after, or `start` to list all existing data first. Default: from now on. */
   readonly since?: string;
   readonly signal: AbortSignal;
 }
 
 export interface ApiWatch extends AsyncIterable<ApiWatchItem> {
-  /** Where it begins: as `since`, to begin there again before the first item has come. */
+  /** The starting position. Pass it as `since` to resume before the first item has arrived. */
   readonly clock: string;
 }
 
 export type ApiWatchItem = ApiChange | ApiMark;
 
-/** The newest state of one path. */
+/** The latest state of one path. */
 export interface ApiChange {
   readonly key: string;
-  /** The fields on the way through maps, outermost first. */
+  /** The path through nested maps, outermost field first. */
   readonly fields: readonly string[];
   readonly type: Exclude<TypeName, 'map'>;
-  /** Only for sets: which element. */
+  /** The element that changed. Sets only. */
   readonly element?: Value | undefined;
-  /** False where it was deleted, removed or expired. */
+  /** False if the value was deleted, removed or expired. */
   readonly isPresent: boolean;
-  /** Equal for equal states of one path. */
+  /** An identifier that is equal for equal states of one path. */
   readonly state?: string;
-  /** A register's value, a counter's sum, true for what is on; absent where nothing is present. To read it may throw `RecordDamaged`. */
+  /**
+   * A register's value, a counter's sum, or true for a flag or element that is on. Absent if nothing is present.
+   * Reading it may throw `RecordDamaged`.
+   */
   readonly value?: Value | undefined;
-  /** Pass it as `since`, and what comes is what this item's reader has not seen. */
+  /** Pass it as `since` to resume after this item. */
   readonly clock: string;
 }
 
-/** Between the two, everything that is there; what is not among it is not there any more. */
+/** The two markers enclose a full listing. Anything missing from the listing has been removed. */
 export interface ApiMark {
   readonly type: 'listing-begins' | 'listing-ends';
   readonly clock: string;
 }
 
-/** The core's logger, as far as it is used here: what varies, and constant text. */
+/** The part of the core's logger used here. Each call takes variable fields and a constant message. */
 export interface Logger {
   debug(fields: Readonly<Record<string, unknown>>, message: string): void;
   error(fields: Readonly<Record<string, unknown>>, message: string): void;

@@ -1,14 +1,13 @@
 /**
- * The HTTP API `/v1`: three ways in, and one pipeline behind them. docs/reference/HTTP.md is its contract, routes.ts has the routes.
+ * The HTTP API `/v1`: three entry points that share one pipeline. docs/reference/HTTP.md is the contract, and routes.ts
+ * lists the routes. If the node serves a web app, `handle` serves its files at all other paths (files.ts).
  *
- * At all other paths `handle` answers with the files of a web app, if the node serves one (files.ts).
+ *     handle: HTTP request ───────┐                   ┌─▶ JSON, text, events, bytes (sending.ts)
+ *     askFor: WebSocket upgrade ──┼─▶ pipeline.ts ────┤
+ *     ask:    in-process call ────┘                   └─▶ any error: problem+json (problem.ts)
  *
- *     handle: over a connection of HTTP ──────────┐                   ┌─▶ JSON, text, events, bytes (sending.ts)
- *     askFor: over one that becomes a WebSocket ──┼─▶ pipeline.ts ────┤
- *     ask:    within this process ────────────────┘                   └─▶ any error: problem+json (problem.ts)
- *
- * Always true: a request ends in an answer or in a closed connection; nothing a client sends or leaves unread makes
- * memory grow beyond the limits; a write is answered once it is durable here.
+ * Invariants: every request ends in a response or a closed connection. Memory stays within the limits, whatever a
+ * client sends or leaves unread. A write is acknowledged only after it is durable on this node.
  */
 import { randomUUID } from 'node:crypto';
 import type { IncomingMessage, ServerResponse } from 'node:http';
@@ -37,64 +36,64 @@ export type { ServerEvent } from './route.ts';
 
 export interface ApiOptions extends Partial<Pick<Context, 'leave' | 'metrics' | 'invitations'>> {
   readonly logger?: Logger | undefined;
-  /** What tokens are checked with; default: none is taken. */
+  /** Verifies tokens. By default, all tokens are rejected. */
   readonly authority?: Authority | undefined;
-  /** Of pages that may ask: `https://app.example`. Default: none. */
+  /** Origins of web pages that may call the API, such as `https://app.example`. Default: none. */
   readonly cors?: readonly string[] | undefined;
-  /** Answers GET and HEAD at every path that is not the API's. Default: there is nothing. */
+  /** Serves GET and HEAD at every path outside the API. By default, nothing is served there. */
   readonly files?: Files | undefined;
-  /** Counts what is answered. */
+  /** Counts responses. */
   readonly meter?: HttpMeter | undefined;
-  /** Whether the node was removed from its cluster: then answers to writes carry a warning. */
+  /** Returns true if the node was removed from its cluster. Responses to writes then carry a warning. */
   readonly isRemoved?: (() => boolean) | undefined;
-  /** Traces what is asked. */
+  /** Traces requests. */
   readonly spans?: Spans | null | undefined;
 }
 
-/** A request of somebody who holds the store in this process. */
+/** A request from the process that holds the store. */
 export interface Asked {
   /** Default GET. */
   readonly method?: string | undefined;
-  /** `/v1/…`, with the query. */
+  /** `/v1/…`, including the query. */
   readonly url: string;
-  /** Names in lower case. */
+  /** Names must be lower case. */
   readonly headers?: Readonly<Record<string, string>> | undefined;
-  /** The body's JSON. */
+  /** The body, as parsed JSON. */
   readonly body?: unknown;
-  /** Ends what waits, and a stream of events. */
+  /** Cancels any wait and ends an event stream. */
   readonly signal?: AbortSignal | undefined;
 }
 
-/** A request that came over a connection which something else than `handle` answers, such as an upgrade to a WebSocket. */
+/** A request whose connection is not served by `handle`, such as a WebSocket upgrade. */
 export interface Upgraded {
   readonly request: IncomingMessage;
-  /** The token, where it is not in the header `authorization`. */
+  /** The token, if it is not in the `authorization` header. */
   readonly bearer?: string | undefined;
-  /** Aborted when the client is gone. */
+  /** Aborted when the client disconnects. */
   readonly signal: AbortSignal;
 }
 
 export interface Api {
-  /** For `createServer`. Never throws. */
+  /** The request listener for `createServer`. Never throws. */
   readonly handle: (request: IncomingMessage, response: ServerResponse) => void;
   /**
-   * Asks within the process: the same routes, checks and answers, as one who may do everything, without the limits on how
-   * much at once. Never throws; what a stream throws half way, its reader gets.
+   * Makes an in-process request. It uses the same routes, checks and responses, with full permissions and no
+   * concurrency limits. Never throws. If a stream fails midway, its reader gets the error.
    */
   ask(asked: Asked): Promise<Reply>;
   /**
-   * The same for a GET of somebody else, with all checks and limits: it holds its slot until the signal is aborted. A stream
-   * of events ends when its token does, and when the API is closed.
+   * Like `ask`, but for a remote client's GET, with all checks and limits. The request holds its slot until the signal
+   * is aborted. An event stream ends when its token expires or is revoked, or when the API closes.
    */
   askFor(upgraded: Upgraded): Promise<Reply>;
-  /** Ends the event streams, refuses what comes, and resolves when what is under way has been answered. Idempotent. */
+  /** Ends event streams, rejects new requests, and resolves when those in progress have finished. Idempotent. */
   close(): Promise<void>;
 }
 
-/** What a client may call its request; anything else gets a name of ours. */
+/** Request ids accepted from a client. Any other id is replaced by a generated one. */
 const REQUEST_ID = /^[\w.:/+=-]{1,128}$/;
 
-/** The API over an open store. It keeps no state but counts; several over one store are fine. */
+/** Creates the API for an open store. It keeps only counters, so one store can have several. */
 export function createApi(store: ApiStore, options: ApiOptions = {}): Api {
   const { logger, authority = null, cors = [], files, meter, spans = null } = options;
   const pipeline = new Pipeline({
@@ -119,7 +118,7 @@ export function createApi(store: ApiStore, options: ApiOptions = {}): Api {
   // ---------------------------------------------------------------- over HTTP
 
   const handle = (request: IncomingMessage, response: ServerResponse): void => {
-    // The client may go away at any moment; what is still written then is nobody's loss.
+    // The client can disconnect at any time. Errors from writing after that are harmless.
     request.on('error', () => {});
     response.on('error', () => {});
     closeWithClient(request, response);
@@ -190,10 +189,10 @@ export function createApi(store: ApiStore, options: ApiOptions = {}): Api {
     const ms = performance.now() - beginMs;
     meter?.answered(route?.method ?? null, path, status, ms / 1_000);
     endSpan(span, status, code);
-    // Of each request, so it is made without spreading: that took a tenth of a small one.
+    // Avoid object spread on this hot path: it took a tenth of the time of a small request.
     const told = { requestId, method, route: path, status, code, ms };
     const isTraced = visit.traceparent !== undefined;
-    logger?.debug(isTraced ? { ...logFieldsOf(visit), ...told } : told, 'a request was answered');
+    logger?.debug(isTraced ? { ...logFieldsOf(visit), ...told } : told, 'request completed');
   }
 
   // ---------------------------------------------------------------- over a WebSocket
@@ -220,7 +219,7 @@ export function createApi(store: ApiStore, options: ApiOptions = {}): Api {
     };
     try {
       signal.throwIfAborted();
-      // The pipeline takes a slot before it waits for anything, so `leave` finds it.
+      // The pipeline takes a slot before its first wait, so `leave` always finds the slot.
       signal.addEventListener('abort', leave, { once: true });
       return await pipeline.answer(visit);
     } catch (error) {
@@ -230,7 +229,7 @@ export function createApi(store: ApiStore, options: ApiOptions = {}): Api {
     }
   }
 
-  // ---------------------------------------------------------------- within the process
+  // ---------------------------------------------------------------- in process
 
   async function ask({ method = 'GET', url, headers = {}, body, signal }: Asked): Promise<Reply> {
     const told: Record<string, string> = {};
@@ -260,13 +259,13 @@ export function createApi(store: ApiStore, options: ApiOptions = {}): Api {
 
   function note(visit: Visit, error: unknown): void {
     const { method } = visit;
-    if (!isExpected(error)) logger?.error({ ...logFieldsOf(visit), method, error }, 'a request failed');
+    if (!isExpected(error)) logger?.error({ ...logFieldsOf(visit), method, error }, 'request failed');
   }
 
   return { handle, ask, askFor, close: () => pipeline.close(underWay) };
 }
 
-/** For what waits for other members: not for a client that is gone, and not for long when the node closes. */
+/** Returns the signal that cancels waits for other members when the client disconnects or the node shuts down. */
 function signalOf(slot: Slot, response: ServerResponse): AbortSignal {
   response.once('close', () => slot.abort(closing()));
   return slot.controller.signal;
@@ -275,7 +274,7 @@ function signalOf(slot: Slot, response: ServerResponse): AbortSignal {
 const requestIdOf = (given: string | readonly string[] | undefined): string =>
   typeof given === 'string' && REQUEST_ID.test(given) ? given : randomUUID();
 
-/** Undefined for what is none: it is as if it were not there. */
+/** Returns undefined if the header is missing or malformed. */
 function traceparentOf(headers: Headers): string | undefined {
   const text = headers['traceparent'];
   return typeof text === 'string' && parseTraceparent(text) !== undefined ? text : undefined;
@@ -284,12 +283,12 @@ function traceparentOf(headers: Headers): string | undefined {
 function endSpan(span: Span | null, status: number | null, code: string | null): void {
   if (span === null) return;
   if (status !== null) span.set({ 'http.response.status_code': status });
-  // A client's own mistakes are no failures of the server.
+  // Client errors do not mark the span as failed.
   span.end(status === null || status >= 500 ? (code ?? 'gone') : undefined);
 }
 
 /** Throws `InvalidRequest`. */
 function objectOf(body: unknown): Body {
   if (typeof body === 'object' && body !== null && !Array.isArray(body)) return body as Body;
-  throw invalidRequest('the body is a JSON object, such as {"value": 1}');
+  throw invalidRequest('The body must be a JSON object, such as {"value": 1}.');
 }

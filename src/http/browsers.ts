@@ -1,44 +1,44 @@
 /**
- * What keeps web pages away from a node on this machine.
+ * Protects a node on this machine from web pages.
  *
- * A page of any site may make the visitor's browser talk to 127.0.0.1. Three ways in, and what shuts each:
- *  - *cross-site requests*: a form or `fetch` to http://127.0.0.1:7717. Browsers name the page's origin in `Origin`, and
- *    its relation in `Sec-Fetch-Site`: anything but our own origin is refused. (The API also asks for the content type
- *    application/json, which no form can send.)
- *  - *WebSockets* to ws://127.0.0.1:7717 know no CORS at all: the same check of `Origin` must stand at the upgrade.
- *  - *DNS rebinding*: evil.example is made to resolve to 127.0.0.1, and the page is of our origin as the browser sees it.
- *    The `Host` header still says evil.example: only names of this machine's loopback are taken.
+ * A page from any site can make the visitor's browser connect to 127.0.0.1. There are three attacks:
+ * - *Cross-site requests*: a form or `fetch` to http://127.0.0.1:7717. Browsers send the page's origin in `Origin` and
+ *   its relation to the node in `Sec-Fetch-Site`. Any origin but the node's own is rejected. The API also requires the
+ *   content type application/json, which a form cannot send.
+ * - *WebSockets* to ws://127.0.0.1:7717 are not subject to CORS, so the upgrade checks `Origin` too.
+ * - *DNS rebinding*: evil.example resolves to 127.0.0.1, so the browser treats the page as same-origin. The `Host`
+ *   header still says evil.example, so only loopback names and the node's own address are accepted.
  *
- * Programs other than browsers send no `Origin` and are not held back here.
+ * Programs other than browsers send no `Origin` and are not restricted here.
  */
 import type { IncomingMessage } from 'node:http';
 
 const LOOPBACK_NAME = /^(localhost|127(?:\.\d{1,3}){3}|\[::1\])$/i;
 const LOOPBACK_ADDRESS = /^(::1|127(?:\.\d{1,3}){3})$/;
 
-/** An address of IPv4, as a socket of IPv6 calls it, by its own name. */
+/** Strips the prefix from an IPv4-mapped IPv6 address. */
 const plain = (address: string | undefined): string => (address ?? '').replace(/^::ffff:/, '');
 
-/** Whether the other end of the connection is a process on this machine: over the loopback, or from an address to itself. */
+/** Returns true if the client is on this machine: it uses loopback, or its address equals the local address. */
 export function isOnThisMachine({ socket }: IncomingMessage): boolean {
   const remote = plain(socket.remoteAddress);
   return LOOPBACK_ADDRESS.test(remote) || (remote !== '' && remote === plain(socket.localAddress));
 }
 
-/** Whether `Host` is a name that no stranger's DNS can point here: one of the loopback, or the address that was reached. */
+/** Returns true if `Host` is safe from DNS rebinding: a loopback name, or the address that the client connected to. */
 export function isOwnHost({ headers, socket }: IncomingMessage): boolean {
   const [, name = ''] = /^(.*?)(?::\d{1,5})?$/.exec(headers.host ?? '') ?? [];
   const own = plain(socket.localAddress);
   return LOOPBACK_NAME.test(name) || (name !== '' && name === (own.includes(':') ? `[${own}]` : own));
 }
 
-/** The origin of the page behind a request; undefined when no browser names one. */
+/** Returns the origin of the page that made the request, or undefined if there is no `Origin` header. */
 export const originOf = ({ headers }: IncomingMessage): string | undefined => headers.origin;
 
 /**
- * Whether a browser says that a page of another origin is behind this request. Our own is the one that was asked for, by
- * whatever name; but where nothing is proven, no token and no key, only by one that no stranger's DNS can point here
- * (`isOwnHost`): a page of that stranger can prove nothing.
+ * Returns true if the browser reports that a page from another origin made the request. An origin that matches `Host`
+ * counts as the node's own. If the request proves no token or key, `Host` must also pass `isOwnHost`. With a proof,
+ * that check is unnecessary, because a DNS-rebinding page has no token or key.
  */
 export function isForeignPage(request: IncomingMessage, isProven: boolean): boolean {
   const { origin, host, 'sec-fetch-site': site } = request.headers;
@@ -51,16 +51,18 @@ export function isForeignPage(request: IncomingMessage, isProven: boolean): bool
 const isEncrypted = ({ socket }: IncomingMessage): boolean => (socket as { encrypted?: boolean }).encrypted === true;
 
 export interface Pages {
-  /** Of pages that may ask beside those of this node. */
+  /** Allowed page origins, in addition to the node's own. */
   readonly origins: readonly string[];
-  /** Whoever connects has to prove a token or the cluster key before he is heard. */
+  /** True if every connection must first prove a token or the cluster key. */
   readonly hasKey: boolean;
 }
 
-/** Why a page may not sync with this node, undefined when it may, and for programs. */
+/**
+ * Returns the reason why a page may not sync with this node. Returns undefined for allowed pages and other programs.
+ */
 export function refusalOfUpgrade(request: IncomingMessage, { origins, hasKey }: Pages): string | undefined {
   const origin = originOf(request);
   if (hasKey && origins.includes(origin ?? '')) return undefined;
   if (!isForeignPage(request, hasKey)) return undefined;
-  return `a web page of ${origin ?? 'another site'} may not open a connection to this node`;
+  return `A web page from ${origin ?? 'another site'} may not connect to this node.`;
 }

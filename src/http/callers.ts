@@ -1,15 +1,15 @@
 /**
- * Who asks, and what that caller may do.
+ * Authenticates a request and checks its permissions.
  *
- *     a program on this machine, without a token ─▶ everything
- *     anybody with a token of this cluster       ─▶ what the token says: read, write or admin, under its prefixes
- *     a page of another origin                   ─▶ the same, if the node was told to serve that origin; never without
- *     anybody else                               ─▶ nothing but what needs nobody in particular
+ *     a program on this machine, no token ─▶ everything
+ *     a token of this cluster             ─▶ the token's mode (read, write or admin), under its prefixes
+ *     a page from another origin          ─▶ the same, if the origin is allowed; a token is always required
+ *     any other client                    ─▶ public routes only
  *
- * A token that is shown is always checked, also on this machine: so one can try what it may do. What a proxy passes on is
- * not of this machine, wherever the proxy is. What keeps the pages of browsers out is in browsers.ts.
+ * A token is always checked if one is sent, even from this machine, so a user can test its permissions locally. A
+ * request forwarded by a proxy counts as remote, wherever the proxy runs. browsers.ts has the checks for web pages.
  *
- * Known limit: without TLS a token can be read on its way, and used, by whoever is on it.
+ * Known limit: without TLS, anyone on the network path can read a token and use it.
  */
 import type { IncomingMessage } from 'node:http';
 import { HearsayError } from '../../crdts/error.ts';
@@ -19,25 +19,25 @@ import { isForeignPage, isOnThisMachine, isOwnHost, originOf } from './browsers.
 import type { Query } from './request.ts';
 import { type Caller, type Needs, NEEDS, type Route } from './route.ts';
 
-/** What tells tokens of this cluster from others, and those that were revoked. */
+/** Verifies this cluster's tokens and knows which ones are revoked. */
 export interface Authority {
   readonly key: ClusterKey;
   readonly isRevoked: (id: string) => boolean;
 }
 
 export interface Admission {
-  /** null: this node has no cluster key, and can check no token. */
+  /** Null if this node has no cluster key and so cannot verify tokens. */
   readonly authority: Authority | null;
-  /** Of the pages that may ask, with a token, beside those of this node. */
+  /** Page origins that may call the API with a token, in addition to the node's own. */
   readonly origins: readonly string[];
 }
 
-/** Who holds the store in its own process. */
+/** The caller with full permissions, such as the process that holds the store. */
 export const OWNER: Caller = { mode: 'admin', prefixes: null, token: null };
 
 /**
- * `bearer`: the token, for requests that cannot have it in a header. Throws `TokenRequired`, `TokenRefused`, `TokenExpired`,
- * `TokenRevoked`, `ForeignHost`, `ForeignPage`.
+ * Identifies the caller. `bearer` is the token of a request that cannot send it in a header. Throws `TokenRequired`,
+ * `TokenRefused`, `TokenExpired`, `TokenRevoked`, `ForeignHost`, `ForeignPage`.
  */
 export function callerOf(
   request: IncomingMessage,
@@ -46,29 +46,36 @@ export function callerOf(
 ): Caller {
   const isPermitted = origins.includes(originOf(request) ?? '');
   if (!isPermitted && isForeignPage(request, bearer !== undefined)) {
-    throw new HearsayError('ForeignPage', 'the API does not answer to web pages of other sites: see --cors');
+    throw new HearsayError('ForeignPage', 'The API rejects web pages from other sites. Allow the origin with --cors.');
   }
   if (bearer !== undefined) return callerWith(bearer, authority);
   if (isPermitted || !isOnThisMachine(request) || isPassedOn(request)) {
-    const text = 'only programs on the machine of the node need no token: send the header authorization: Bearer ht1_…';
-    throw new HearsayError('TokenRequired', `${text} ("hearsay token create" makes one)`);
+    const text = 'This request needs a token. Only programs on the machine that runs the node may omit it.';
+    throw new HearsayError(
+      'TokenRequired',
+      `${text} Create one with "hearsay token create" and send the header "authorization: Bearer ht1_…".`,
+    );
   }
   if (!isOwnHost(request)) {
-    throw new HearsayError('ForeignHost', 'reach the API as localhost or by its address, not by another name');
+    throw new HearsayError(
+      'ForeignHost',
+      'Host name not allowed. Connect to localhost or to the IP address of the node.',
+    );
   }
   return OWNER;
 }
 
-/** Throws `TokenRefused` for a header that is there and has no token. */
+/** Throws `TokenRefused` if the header is present but contains no bearer token. */
 function bearerOf({ headers: { authorization } }: IncomingMessage): string | undefined {
   if (authorization === undefined) return undefined;
   const token = /^Bearer +(\S+)$/i.exec(authorization)?.[1];
-  if (token === undefined) throw refused('the header is to be authorization: Bearer ht1_…');
+  if (token === undefined) throw refused('Expected the header "authorization: Bearer ht1_…".');
   return token;
 }
 
 function callerWith(text: string, authority: Authority | null): Caller {
-  if (authority === null) throw refused('this node has no cluster key, and can check none: on its machine, send none');
+  if (authority === null)
+    throw refused('This node has no cluster key to verify it with. Connect from the same machine, without a token.');
   const { key, isRevoked } = authority;
   try {
     const { id, mode, prefixes, expiresMs } = verifyToken(text, key, { isRevoked, nowMs: Date.now() });
@@ -79,15 +86,14 @@ function callerWith(text: string, authority: Authority | null): Caller {
   }
 }
 
-const refused = (why: string): HearsayError =>
-  new HearsayError('TokenRefused', `the token of this request is not taken: ${why}`);
+const refused = (why: string): HearsayError => new HearsayError('TokenRefused', `The token was rejected. ${why}`);
 
-/** A proxy on this machine says by these that the request is somebody else's. */
+/** Headers by which a local proxy marks a forwarded request. */
 const PASSED_ON = ['forwarded', 'x-forwarded-for', 'x-real-ip', 'via'] as const;
 
 const isPassedOn = ({ headers }: IncomingMessage): boolean => PASSED_ON.some((name) => headers[name] !== undefined);
 
-/** A token is not taken any more, in the middle of a stream. */
+/** Returns true if the caller's token has expired or been revoked. Used to end open streams. */
 export const hasEnded = ({ token }: Caller, authority: Authority | null): boolean =>
   token !== null &&
   authority !== null &&
@@ -95,22 +101,22 @@ export const hasEnded = ({ token }: Caller, authority: Authority | null): boolea
 
 const rank = (needs: Needs): number => NEEDS.indexOf(needs);
 
-/** Whether the caller may ask this route at all. Throws `NotPermitted`. */
+/** Throws `NotPermitted` unless the caller's mode is sufficient for the route. */
 export function checkMode({ mode }: Caller, { needs }: Route): void {
   if (rank(mode) >= rank(needs)) return;
-  const text = `the token is for mode ${mode}, and this needs one for ${needs}`;
+  const text = `The token has mode ${mode}, but this request needs mode ${needs}.`;
   throw new HearsayError('NotPermitted', text, { mode, needs });
 }
 
 /**
- * Where a route is about one key, or about those under a prefix: whether the caller may touch them. What is about no key
- * is for everybody who may ask it. Throws `NotPermitted`.
+ * Throws `NotPermitted` if the route's key or prefix is outside the caller's prefixes. Routes that take neither are not
+ * restricted.
  */
 export function checkPrefix({ prefixes }: Caller, { path, query: known }: Route, part: string, query: Query): void {
   if (prefixes === null) return;
   const isOfPrefix = known?.['prefix'] !== undefined;
   const key = path.endsWith('/{key}') ? part : isOfPrefix ? (query.text('prefix') ?? '') : undefined;
   if (key === undefined || prefixes.some((prefix) => key.startsWith(prefix))) return;
-  const text = `the token is for keys that begin with ${prefixes.map((prefix) => JSON.stringify(prefix)).join(', ')}: name such a ${isOfPrefix ? 'prefix' : 'key'}`;
+  const text = `The token only covers keys that begin with ${prefixes.map((prefix) => JSON.stringify(prefix)).join(', ')}. Use such a ${isOfPrefix ? 'prefix' : 'key'}.`;
   throw new HearsayError('NotPermitted', text, { prefixes });
 }

@@ -1,37 +1,38 @@
 /**
- * The certificate and key of an https server, read and checked before the server is made: TLS libraries report the same
- * mistakes in their own words, some of them only when the first client comes.
+ * Reads and validates the certificate and key before an HTTPS server is created. TLS libraries report the same mistakes
+ * less clearly, and some only when the first client connects.
  */
 import { createPrivateKey, type KeyObject, X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { HearsayError } from '../../crdts/error.ts';
 import { asciiOf } from '../system/ascii.ts';
 
-/** What `createHttpServer` takes to speak TLS. */
+/** The TLS credentials for `createHttpServer`. */
 export interface Certificate {
-  /** PEM: the server's certificate, then those that lead to a root. */
+  /** PEM: the server's certificate, followed by the intermediate certificates. */
   readonly cert: string;
   /** PEM. */
   readonly key: string;
-  /** Wall time from which clients will refuse it. */
+  /** Wall-clock time at which the certificate expires. */
   readonly expiresMs: number;
 }
 
 /**
- * Reads both files (PEM). Throws `InvalidCertificate`: unreadable, no certificate, no key, an encrypted key, or one that is
- * not the certificate's. One that has expired is not refused, since a node behind it should still start: look at `expiresMs`.
+ * Reads both PEM files. Throws `InvalidCertificate` if a file is unreadable, the certificate or key is missing, or the
+ * key is encrypted or does not match. An expired certificate is accepted so that the node still starts; check
+ * `expiresMs`.
  */
 export function readCertificate(certFile: string, keyFile: string): Certificate {
   const cert = read(certFile);
   const key = read(keyFile);
   const parsed = parseCertificate(cert, certFile);
   if (!parsed.checkPrivateKey(parseKey(key, keyFile))) {
-    throw invalid(keyFile, `it is not the key of the certificate in ${certFile}`);
+    throw invalid(keyFile, `the key does not match the certificate in ${certFile}`);
   }
   return { cert, key, expiresMs: Date.parse(parsed.validTo) };
 }
 
-/** The certificates that `dialWebSocket` trusts, from a file (PEM). Throws `InvalidCertificate`. */
+/** Reads the CA certificates for `dialWebSocket` from a PEM file. Throws `InvalidCertificate`. */
 export function readAuthority(file: string): string {
   const text = read(file);
   parseCertificate(text, file);
@@ -42,7 +43,7 @@ function read(file: string): string {
   try {
     return asciiOf(readFileSync(file));
   } catch (error) {
-    throw invalid(file, `it cannot be read: ${(error as Error).message}`, error);
+    throw invalid(file, `it cannot be read (${(error as Error).message})`, error);
   }
 }
 
@@ -50,20 +51,20 @@ function parseCertificate(text: string, file: string): X509Certificate {
   try {
     return new X509Certificate(text);
   } catch (error) {
-    throw invalid(file, 'there is no certificate in it (PEM: -----BEGIN CERTIFICATE-----)', error);
+    throw invalid(file, 'it contains no certificate. Expected PEM (-----BEGIN CERTIFICATE-----)', error);
   }
 }
 
 function parseKey(text: string, file: string): KeyObject {
   if (text.includes('ENCRYPTED'))
-    throw invalid(file, 'the key is encrypted: store it without a passphrase, of mode 600');
+    throw invalid(file, 'the key is encrypted. Store it without a passphrase, in a file with mode 600');
   try {
     return createPrivateKey(text);
   } catch (error) {
-    throw invalid(file, 'there is no private key in it (PEM: -----BEGIN PRIVATE KEY-----)', error);
+    throw invalid(file, 'it contains no private key. Expected PEM (-----BEGIN PRIVATE KEY-----)', error);
   }
 }
 
 function invalid(file: string, why: string, cause?: unknown): HearsayError {
-  return new HearsayError('InvalidCertificate', `${file} cannot be used for TLS: ${why}`, { file }, cause);
+  return new HearsayError('InvalidCertificate', `Cannot use ${file} for TLS: ${why}.`, { file }, cause);
 }

@@ -1,14 +1,14 @@
 /**
- * What a request asks of other members, beyond this node's own copy: how many are to have a write (`w`), from how many a
- * read shall know (`r`), how long that may take, which session it goes on with, and under which name it can be repeated.
+ * Consistency options of a request: the write quorum (`w`), the read quorum (`r`), the timeout, the session and the
+ * idempotency key.
  *
  *     PUT /v1/keys/cart?w=quorum&timeoutMs=2000
  *     hearsay-session: 3q2-7w…            (or: new)
  *     idempotency-key: order-17
  *
- * A session's answer has the header again, with what the next request is to bring, to this node or to another one.
- * ⚑ error-session: so has an error that comes after the session was caught up with. A write that too few members have
- * acknowledged stays.
+ * In a session, the response carries the header with the token for the next request, to this node or another.
+ * ⚑ error-session: an error response also carries the header if the node had caught up with the session. A write that
+ * too few members acknowledged is not rolled back.
  */
 import { createHash } from 'node:crypto';
 import type { ApiPlaces, ApiSession, Level, Waiting } from './api-store.ts';
@@ -17,10 +17,10 @@ import type { Parameters, Query } from './request.ts';
 import type { Answer, Call, Caller } from './route.ts';
 import { integer, type Schema, TEXT } from './schema.ts';
 
-/** The value of the header that begins a session. */
+/** The header value that starts a session. */
 const NEW_SESSION = 'new';
 
-/** A client that waits longer than this has given up. */
+/** The longest `timeoutMs`. A client will have given up by then. */
 const TIMEOUT_MS_MAX = 600_000;
 
 const LEVEL: Schema = {
@@ -32,17 +32,24 @@ const LEVEL: Schema = {
 const TIMEOUT = {
   timeoutMs: {
     schema: integer(1, TIMEOUT_MS_MAX),
-    description: 'How long to wait for other members, in milliseconds; default 5,000.',
+    description: 'How long to wait for other members, in milliseconds. Default: 5,000.',
   },
 } satisfies Parameters;
 
 export const WRITE_PARAMETERS = {
-  w: { schema: LEVEL, description: 'How many members have it, durable, before the answer; this one included.' },
+  w: {
+    schema: LEVEL,
+    description:
+      'Write quorum: how many members, including this one, must store the write durably before the response.',
+  },
   ...TIMEOUT,
 } satisfies Parameters;
 
 export const READ_PARAMETERS = {
-  r: { schema: LEVEL, description: 'First brings what so many members have under the key here.' },
+  r: {
+    schema: LEVEL,
+    description: 'Read quorum: before reading, pull what this many members have under the key, counting this one.',
+  },
   ...TIMEOUT,
 } satisfies Parameters;
 
@@ -53,23 +60,27 @@ export const READ_HEADERS = {
   [SESSION_HEADER]: {
     schema: TEXT,
     description:
-      '`new`, or what the last answer had: waits until this node has all that the session has seen and written.',
+      '`new`, or the value from the previous response. The node waits until it has everything that the session has read and written.',
   },
 } satisfies Parameters;
 
 export const WRITE_HEADERS = {
   ...READ_HEADERS,
   [OPERATION_HEADER]: {
-    schema: { type: 'string', pattern: '^[ -~]{1,128}$', description: '1–128 characters of ASCII' },
-    description: 'A write that is repeated under it within 10 minutes does nothing, and answers as the first.',
+    schema: { type: 'string', pattern: '^[ -~]{1,128}$', description: '1–128 ASCII characters' },
+    description:
+      'A write that is repeated with the same key within 10 minutes has no effect and returns the first result.',
   },
 } satisfies Parameters;
 
 export const SESSION_ANSWER = {
-  [SESSION_HEADER]: { schema: TEXT, description: 'Where there was one in the request: for the next, at any member.' },
+  [SESSION_HEADER]: {
+    schema: TEXT,
+    description: 'Present if the request had this header. Send it with the next request, to any member.',
+  },
 } satisfies Parameters;
 
-/** Codes of what a request that asks for others can end in. */
+/** Error codes of requests that use these options. */
 export const DEMAND_CODES = [
   'InvalidSession',
   'QuorumImpossible',
@@ -81,11 +92,14 @@ export const DEMAND_CODES = [
 
 type Asking = Pick<Call, 'store' | 'query' | 'headers' | 'signal' | 'caller' | 'requestId' | 'traceparent' | 'told'>;
 
-/** What to do once all that was asked for is here; resolves with the answer's `json`. */
+/** The work to run once the preconditions are met. Its result becomes the response's `json`. */
 type Work = (places: ApiPlaces) => Told | Promise<Told>;
 type Told = Json | object;
 
-/** Reads when it may be answered from here. Throws `InvalidSession`, `Timeout`, `QuorumNotReached`, `QuorumImpossible`. */
+/**
+ * Waits for the session and the read quorum, then reads. Throws `InvalidSession`, `Timeout`, `QuorumNotReached`,
+ * `QuorumImpossible`.
+ */
 export async function reading(asking: Asking, key: string, read: Work): Promise<Answer> {
   const { store, query } = asking;
   const r = levelOf(query, 'r');
@@ -95,13 +109,13 @@ export async function reading(asking: Asking, key: string, read: Work): Promise<
   });
 }
 
-/** Writes when that may be done here. Throws `InvalidSession`, `Timeout`. */
+/** Waits for the session, then writes. Throws `InvalidSession`, `Timeout`. */
 export async function writing(asking: Asking, write: Work): Promise<Answer> {
   const { store, query, headers, caller } = asking;
   const w = levelOf(query, 'w');
   const operationId = operationOf(caller, headers[OPERATION_HEADER]?.toString());
   return inSession(asking, () => {
-    // What waits for nobody has nothing to tell of in a log, and where it is traced it says under whom.
+    // A write that does not wait logs nothing, so it needs the request's scope only if it is traced.
     const isPlain =
       w === undefined && operationId === undefined && !query.has('timeoutMs') && asking.traceparent === undefined;
     return write(isPlain ? store : store.with({ w, operationId, ...waitingOf(asking) }));
@@ -118,7 +132,7 @@ async function inSession(asking: Asking, work: () => Told | Promise<Told>): Prom
     await tell();
     return answer;
   } catch (error) {
-    // Should there be no token either, the error says what is wrong.
+    // If the session token fails too, report the original error.
     await tell().catch(() => {});
     throw error;
   }
@@ -131,20 +145,20 @@ async function sessionOf(asking: Asking): Promise<ApiSession | undefined> {
   return asking.store.session({ token, ...waitingOf(asking) });
 }
 
-/** How long it may wait, until when, and on whose behalf. */
+/** Returns the timeout, the abort signal and the scope for logs and traces. */
 const waitingOf = ({ query, signal, requestId, traceparent }: Asking): Waiting => ({
   timeoutMs: query.number('timeoutMs'),
   signal: signal(),
   scope: { requestId, traceparent },
 });
 
-/** Its form has been checked. */
+/** The schema has already validated the value. */
 function levelOf(query: Query, name: 'w' | 'r'): Level | undefined {
   const text = query.text<Exclude<Level, number>>(name);
   return text !== undefined && /^\d/.test(text) ? Number(text) : text;
 }
 
-/** Each token has names of its own: nobody can take another's, and have its write taken for a repetition. */
+/** Scopes the idempotency key to the token, so that one client's key cannot suppress another client's write. */
 function operationOf({ token }: Caller, name: string | undefined): string | undefined {
   if (name === undefined || token === null) return name;
   return `${token.id} ${createHash('sha256').update(name).digest('base64url')}`;

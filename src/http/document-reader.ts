@@ -1,6 +1,6 @@
 /**
- * Documents of other libraries as people can read them: as text, or as a value. Where the library of one is not installed, which no node needs to
- * keep and pass on documents, how large it is and when it was last changed.
+ * Renders Yjs and Automerge documents as text or as a value. A node stores and replicates documents without their
+ * library. If the library is not installed, only the size and the time of the last change are reported.
  */
 import { documentKinds, DocumentLog } from '../../crdts/document-log.ts';
 import type { Place } from '../../crdts/handles.ts';
@@ -8,20 +8,20 @@ import type { Value } from '../../crdts/value.ts';
 import { applyPending } from '../system/yjs-pending.ts';
 
 export interface LegibleDocument {
-  /** Which library understands it: `yjs`, `automerge`, or another. */
+  /** The library that created it: `yjs`, `automerge` or another. */
   readonly kind: string;
-  /** Of what is stored, and in how many pieces. */
+  /** The stored size. `chunks` is the number of stored pieces. */
   readonly bytes: number;
   readonly chunks: number;
-  /** Wall time of the last change. */
+  /** Wall-clock time of the last change. */
   readonly changedMs: number;
-  /** Where it is nothing but a text. */
+  /** Present if the document contains only one text. */
   readonly text?: string;
-  /** What is in it, by name. Absent where its library is not installed, or cannot read it. */
+  /** The contents by name. Absent if the library is not installed or cannot read the document. */
   readonly value?: Value;
 }
 
-/** Those at a place, one of each kind. */
+/** Returns the documents at a place, one per kind. */
 export async function documentsAt(place: Place<unknown>): Promise<LegibleDocument[]> {
   const documents: LegibleDocument[] = [];
   for (const kind of documentKinds(place)) {
@@ -44,14 +44,14 @@ async function readAs(kind: string, chunks: readonly Uint8Array[]): Promise<Pick
     if (kind === 'yjs') return await readYjs(chunks);
     if (kind === 'automerge') return await readAutomerge(chunks);
   } catch {
-    // Not installed; or it is of a later version, and its own library would say so.
+    // The library is not installed, or the document was written by a newer version of it.
   }
   return {};
 }
 
 async function readYjs(chunks: readonly Uint8Array[]): Promise<Pick<LegibleDocument, 'text' | 'value'>> {
   const { AbstractType, Doc, applyUpdate, applyUpdateV2 } = await import(/* webpackIgnore: true */ 'yjs');
-  /** A document inside another is kept on its own: here it has no more than a name. */
+  /** A subdocument is stored separately, so only its id is shown. */
   const plain = (value: unknown): Value => {
     if (value instanceof Doc) return { subdocument: value.guid };
     if (Array.isArray(value)) return value.map(plain);
@@ -64,7 +64,7 @@ async function readYjs(chunks: readonly Uint8Array[]): Promise<Pick<LegibleDocum
   const value: Record<string, Value> = {};
   for (const [name, type] of doc.share) {
     const items = itemsOf(type);
-    // What it is called by only who uses it knows: it shows by what is in it.
+    // Only the application knows the type of a root value, so infer it from the contents.
     if (
       items.some(
         ({ content }) =>

@@ -1,32 +1,32 @@
 /**
- * Answers that come as server-sent events (the HTML standard's text/event-stream), such as those of a watch (watching.ts).
+ * Streams responses as server-sent events (text/event-stream in the HTML standard), for example a watch (watching.ts).
  *
  *     id: 3q2-7w
  *     event: change
  *     data: {"key":"greeting","type":"register","isPresent":true,"value":"hello"}
  *
- * *Ids* may have kilobytes, so an event that another follows at once goes without; after a break, a reader that resumes at
- * the last id is told the few since then again.
+ * *Ids* can be kilobytes long, so an event omits its id if another follows immediately. A reader that resumes from the
+ * last id receives the few events after it again.
  *
- * *Slow readers.* The next event is asked for when the last was written, so what waits, waits where it comes from, which
- * bounds it; and what they have not taken of that last one has a limit for all of them together (frames.ts). A reader that
- * takes nothing for `STALL_MS` is dropped; it resumes.
+ * *Backpressure.* The next event is requested only after the previous one is written, so the backlog stays in the
+ * source, which bounds it. Frames that readers have not consumed share one memory limit (frames.ts). A reader that
+ * consumes nothing for `STALL_MS` is disconnected and can resume.
  */
 import type { ServerResponse } from 'node:http';
 import { Frames } from './frames.ts';
 import { POSITION, type ServerEvent } from './route.ts';
 
-/** A comment goes out after so much silence, so that proxies keep the connection and dead ones are found. */
+/** A comment is sent at this interval, so that proxies keep the connection open and dead connections are detected. */
 export const HEARTBEAT_MS = 15_000;
-/** A client that takes nothing for so long is gone. */
+/** A client that reads nothing for this long is disconnected. */
 export const STALL_MS = 60_000;
-/** Events in a row without an id, and so the most that a resumed stream repeats. */
+/** The most consecutive events without an id, and so the most that a resumed stream repeats. */
 const EVENTS_WITHOUT_ID_MAX = 63;
 
-/** Of each stream. What is larger is sent from the buffer that all streams share. */
+/** The limit per stream. A larger frame is sent from the buffer that all streams share. */
 const GATHERED_BYTES_MAX = 8 * 1024;
 
-/** Streams until the client goes, `gone` is aborted (which this also does itself) or the events end. */
+/** Streams until the client disconnects, `gone` is aborted or the events end. Aborts `gone` when it finishes. */
 export async function streamEvents(
   events: AsyncIterable<ServerEvent>,
   response: ServerResponse,
@@ -35,7 +35,7 @@ export async function streamEvents(
 ): Promise<void> {
   response.once('close', () => gone.abort());
   if (response.destroyed) gone.abort();
-  // nginx would hold events back until its buffer is full.
+  // Without this header, nginx holds events back until its buffer is full.
   response.writeHead(200, { ...headers, 'x-accel-buffering': 'no' });
   response.write('retry: 1000\n\n');
   const gathered = new Gathered();
@@ -55,12 +55,12 @@ export async function streamEvents(
   await ended(response);
 }
 
-/** Small events that others follow at once. They go out together: to send each costs more than all else that is done for it. */
+/** Coalesces consecutive small events into one write. A write per event would cost more than all other work on it. */
 class Gathered {
   #frames: Buffer[] = [];
   #bytes = 0;
 
-  /** False: it is too large to wait here. */
+  /** Returns false if the frame does not fit. */
   add(frame: Buffer): boolean {
     if (this.#bytes + frame.length > GATHERED_BYTES_MAX) return false;
     this.#frames.push(frame);
@@ -77,12 +77,12 @@ class Gathered {
 
 const NO_BYTES = Buffer.alloc(0);
 
-/** What stands before the rest of an event that has an id. */
+/** Returns the event's `id:` line, or no bytes if it has no id. */
 export const idOf = ({ id }: ServerEvent): Buffer => (id === undefined ? NO_BYTES : Buffer.from(`id: ${id}\n`));
 
 /**
- * Hands events to `write`, one when the last was taken, until there are none or `write` says false: the reader is gone.
- * `hasId`: whether to tell its id. `gone` is aborted at the end, and ends what the events come from.
+ * Passes events to `write` one at a time, until they end or `write` returns false because the reader is gone. `hasId`
+ * says whether to send the event's id. At the end, `gone` is aborted, which stops the source.
  */
 export async function pump(
   events: AsyncIterable<ServerEvent>,
@@ -107,7 +107,10 @@ export async function pump(
   }
 }
 
-/** Sends bytes as fast as the client takes them. When they break off half way the connection is closed: the answer is not whole. */
+/**
+ * Sends bytes as fast as the client reads them. If the source fails midway, the connection is closed to show that the
+ * response is incomplete.
+ */
 export async function streamBytes(
   bytes: AsyncIterable<Uint8Array>,
   response: ServerResponse,
@@ -118,7 +121,7 @@ export async function streamBytes(
   if (response.destroyed) gone.abort();
   const source = bytes[Symbol.asyncIterator]();
   try {
-    // What fails at its beginning can still be said.
+    // Read before sending the headers, so that an early failure can still become an error response.
     let { done, value } = await source.next();
     response.writeHead(200, headers);
     while (done !== true) {
@@ -147,10 +150,12 @@ function ask(feed: AsyncIterator<ServerEvent>): Asked {
 
 const nextTurn = (): Promise<void> => new Promise((resolve) => void setImmediate(resolve));
 
-/** Of this process, whose memory it is: several nodes may be in it. */
+/** Shared by all nodes in this process, because they share its memory. */
 export const frames = new Frames();
 
-/** Waits for a full pipe to the client to empty. False: the client, its patience, or the room for what it has not taken is gone. */
+/**
+ * Waits for the socket to drain. Resolves to false if the client disconnects, stalls or is evicted by the memory limit.
+ */
 function isDrained(response: ServerResponse, gone: AbortSignal, frame?: Buffer): Promise<boolean> {
   return new Promise((resolve) => {
     const end = (drained: boolean): void => {
@@ -171,7 +176,7 @@ function isDrained(response: ServerResponse, gone: AbortSignal, frame?: Buffer):
   });
 }
 
-/** Ends the answer. Resolves once the client's machine has it all, or the client is gone. */
+/** Ends the response. Resolves when it has been sent in full or the client has disconnected. */
 export function ended(response: ServerResponse, lastBytes?: Uint8Array): Promise<void> {
   return new Promise((resolve) => {
     if (response.destroyed) return resolve();

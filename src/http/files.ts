@@ -1,17 +1,17 @@
 /**
- * The web app that a node serves: the files of a directory, at every path that is not the API's.
+ * Serves a web app: the files of a directory, at every path outside the API.
  *
  *     /            ─▶ index.html
  *     /notes       ─▶ /notes/ ─▶ notes/index.html
- *     /hearsay/…   ─▶ the app's own file of that name, or else hearsay's build for browsers
+ *     /hearsay/…   ─▶ the app's own file of that name, or else hearsay's browser build
  *
- * The directory is for everybody who reaches the port: a page has to be there before it can show a token.
+ * The directory is public to anyone who can reach the port, because a page must load before it can send a token.
  *
- * Always true: nothing is told of what is outside of the directory, whatever the URL says and wherever links lead, nor of
- * what has a dot at the beginning of its name. Who edits the app gets the new one at the next load.
+ * Invariants: no URL or symbolic link reveals anything outside the directory, or any name that begins with a dot. An
+ * edited file is served at the next page load.
  *
- * Types, ranges and conditions are the work of the package send; text comes as gzip where the client takes it (gzipped.ts).
- * Known limit: an app whose pages have no files of their own (routes that only its script knows) keeps them behind the `#`.
+ * The `send` package handles media types, ranges and conditional requests. Text is gzipped if the client accepts it
+ * (gzipped.ts). Known limit: there is no fallback page, so an app with client-side routes must put them after the `#`.
  */
 import type { ReadStream, Stats } from 'node:fs';
 import { realpath, stat } from 'node:fs/promises';
@@ -24,30 +24,33 @@ import { Gzipped, textTypeOf, wantsGzip } from './gzipped.ts';
 
 export interface FilesOptions {
   readonly dir: string;
-  /** Hearsay's own build for browsers; it need not be there. */
+  /** The directory of hearsay's browser build. It need not exist. */
   readonly buildDir: string;
-  /** Also by names that a stranger's DNS may point here: then pages of anybody may read the files. */
+  /** Accept any `Host` header. Any site can then read the files through DNS rebinding. */
   readonly isForAnyHost: boolean;
 }
 
-/** Where the build is found. */
+/** The URL path of the browser build. */
 const BUILD_PATH = '/hearsay/';
 
 /**
- * Files on their way at once; more are `503`. Each costs some 100 kB until its client has taken it, and strangers may ask
- * for them.
+ * The most concurrent file transfers. Further requests get `503`. Each transfer holds about 100 kB until the client has
+ * read it, and needs no authentication.
  */
 const FILES_MAX = 512;
 
 const HEADERS = {
-  // Kept, and asked for anew each time: mostly that is a 304.
+  // Browsers cache the file but revalidate it each time, which usually gives a 304.
   'cache-control': 'no-cache',
   'x-content-type-options': 'nosniff',
-  // Another site's page shall not load it as its script or image.
+  // Stops pages of other sites from loading the file as a script or image.
   'cross-origin-resource-policy': 'same-origin',
 };
 
-/** What the build names by its content (rolldown.config.ts): it never changes. Only of our own build is it certain who chose the name. */
+/**
+ * Matches the content-hashed names of the build (rolldown.config.ts), which never change. An app's files may match by
+ * accident, so this applies only to hearsay's own build.
+ */
 const HASHED = /-[0-9a-f]{8}\.\w+$/;
 const FOR_EVER = 'public, max-age=31536000, immutable';
 
@@ -62,25 +65,28 @@ export class Files {
     this.#options = options;
   }
 
-  /** Answers that are not over. */
+  /** The number of responses in progress. */
   get underWay(): number {
     return this.#count;
   }
 
-  /** Answers a GET or HEAD. `path`: decoded, begins with a slash. `told`: headers of the answer beside its own. */
+  /** Serves a GET or HEAD. `path` is decoded and begins with a slash. `told` has extra response headers. */
   async answer(path: string, request: IncomingMessage, response: ServerResponse, told: Told): Promise<void> {
     if (!this.#options.isForAnyHost && !isOwnHost(request)) {
-      return say(response, 403, 'Reach this node as localhost or by its address, not by another name.', told);
+      return say(response, 403, 'Host name not allowed. Connect to localhost or to the IP address of the node.', told);
     }
     if (this.#count >= FILES_MAX) {
-      return say(response, 503, 'Too many at once: try again a little later.', { ...told, 'retry-after': '1' });
+      return say(response, 503, 'Too many concurrent requests. Try again shortly.', { ...told, 'retry-after': '1' });
     }
     this.#count++;
     try {
       const found = await this.#find(path);
-      if (found === undefined) return await say(response, 404, 'There is no such page here.', told);
+      if (found === undefined) return await say(response, 404, 'Page not found.', told);
       if (found === FOLDER)
-        return await say(response, 301, 'It is a folder.', { ...told, location: withSlash(request) });
+        return await say(response, 301, 'This is a directory. Add a trailing slash.', {
+          ...told,
+          location: withSlash(request),
+        });
       await this.#send(found, request, response, told);
     } finally {
       this.#count--;
@@ -110,16 +116,16 @@ export class Files {
 }
 
 interface Found {
-  /** Where it is, without links on the way. */
+  /** The real path, with symbolic links resolved. */
   readonly file: string;
   readonly stats: Stats;
   readonly caching?: string;
 }
 
-/** One that is asked for without the slash behind it: what its page links to would be looked for beside it. */
+/** A directory requested without a trailing slash. It needs a redirect, or its page's relative links would break. */
 const FOLDER = Symbol('folder');
 
-/** undefined: there is none that may be told of. */
+/** Returns undefined if the file does not exist or must not be served. */
 async function fileAt(dir: string, path: string): Promise<Found | typeof FOLDER | undefined> {
   if (isHidden(path) || path.includes('\0')) return undefined;
   const there = await lookAt(dir, path);
@@ -129,17 +135,17 @@ async function fileAt(dir: string, path: string): Promise<Found | typeof FOLDER 
   return path === '' || path.endsWith('/') ? index : FOLDER;
 }
 
-/** On some systems a backslash leads into folders as well. It is so for what leads upwards, too. */
+/** Also matches `..`, and treats a backslash as a separator, as some systems do. */
 const isHidden = (path: string): boolean => /(^|[/\\])\./.test(path);
 
-/** The file or folder; undefined where there is neither, where it is elsewhere or hidden, and where it may not be seen. */
+/** Returns the file or directory, or undefined if it is missing, outside `dir`, hidden or inaccessible. */
 async function lookAt(dir: string, path: string): Promise<Found | undefined> {
   try {
     const [root, file] = await Promise.all([realpath(dir), realpath(join(dir, path))]);
     const way = relative(root, file);
     if (isAbsolute(way) || isHidden(way)) return undefined;
     const stats = await stat(file);
-    // Whoever opened a pipe or a device would wait for it.
+    // Opening a pipe or a device could block.
     return stats.isFile() || stats.isDirectory() ? { file, stats } : undefined;
   } catch (error) {
     if (ABSENT.has((error as NodeJS.ErrnoException).code ?? '')) return undefined;
@@ -149,7 +155,7 @@ async function lookAt(dir: string, path: string): Promise<Found | undefined> {
 
 const ABSENT = new Set(['ENOENT', 'ENOTDIR', 'ENAMETOOLONG', 'ELOOP', 'EACCES', 'EPERM', 'EINVAL']);
 
-/** The same URL with a slash behind its path, told from where it is: so it also holds behind a proxy. */
+/** Returns the URL with a trailing slash on its path. It is relative, so it also works behind a proxy. */
 function withSlash({ url = '' }: IncomingMessage): string {
   const mark = url.indexOf('?');
   const path = mark < 0 ? url : url.slice(0, mark);
@@ -157,16 +163,16 @@ function withSlash({ url = '' }: IncomingMessage): string {
 }
 
 async function transfer({ file }: Found, request: IncomingMessage, response: ServerResponse, told: Told) {
-  // Who went while the file was looked for is not told of again.
+  // If the client disconnected during the lookup, `close` will not fire again.
   if (response.destroyed) return;
   response.setHeaders(new Map(Object.entries({ ...HEADERS, ...told })));
-  // One that takes nothing for so long is gone, or asks again for what it has not got.
+  // Disconnect a stalled client. It can request the rest again.
   response.setTimeout(STALL_MS, () => response.destroy());
   const closed = new Promise<void>((resolve) => void response.once('close', resolve));
   const failed = new Promise<number>((resolve) => {
     send(request, encodeURIComponent(file), { index: false, dotfiles: 'allow', lastModified: false })
       .on('headers', (_: ServerResponse, _path: string, stats: Stats) => response.setHeader('etag', etagOf(stats)))
-      // It was made shorter meanwhile: what it was said to have will not come.
+      // If the file shrank meanwhile, the promised content length will never be reached.
       .on('stream', (stream: ReadStream) =>
         stream.once('end', () => {
           if (stream.bytesRead < Number(response.getHeader('content-length'))) response.destroy();
@@ -188,20 +194,20 @@ async function transfer({ file }: Found, request: IncomingMessage, response: Ser
 }
 
 const TEXTS: Readonly<Record<number, string>> = {
-  403: 'The node may not read the file.',
-  404: 'There is no such page here.',
-  412: 'It has changed.',
-  416: 'It has no such part.',
+  403: 'The node has no permission to read the file.',
+  404: 'Page not found.',
+  412: 'The file has changed.',
+  416: 'The requested range is outside the file.',
 };
 
 /**
- * Not of the time of the last change alone: some tools give every file the same. When the file was put there is known to the
- * system, and cannot be chosen.
+ * The modification time alone is not enough, because some tools give every file the same one. The system sets ctime,
+ * and tools cannot choose it.
  */
 const etagOf = ({ size, mtimeMs, ctimeMs }: Stats): string =>
   `W/"${[size, mtimeMs, ctimeMs].map((each) => Math.floor(each).toString(36)).join('-')}"`;
 
-/** For people. */
+/** Sends a plain-text response. */
 async function say(response: ServerResponse, status: number, text: string, told: Told): Promise<void> {
   const body = Buffer.from(`${text}\n`);
   response.writeHead(status, {

@@ -1,17 +1,17 @@
 /**
- * Events as they go over the wire, and what those that wait for slow readers hold in memory.
+ * Serialises events, and limits the memory held for slow readers.
  *
- * A change is the same for all who watch it, so it is written out once, and all their sockets send from one buffer: a
- * value of 1 MiB costs a thousand watchers that, and not a gigabyte.
+ * A change is the same for all watchers, so it is serialised once and all sockets send from one buffer. A 1 MiB value
+ * with a thousand watchers costs 1 MiB, not a gigabyte.
  *
- * What slow readers have not taken yet may still be as many states as there are readers. So all of it together has a
- * limit; beyond it the reader that has waited longest is dropped, and resumes when it comes back.
+ * Each slow reader can still hold a different frame, so the total is limited. Above the limit, the reader that has
+ * waited longest is disconnected. It resumes when it reconnects.
  */
 import { POSITION, type ServerEvent } from './route.ts';
 
-/** Written out and kept, in bytes: what is told to many is told to all of them within moments. */
+/** Size of the frame cache. It can be small, because all watchers receive a change at about the same time. */
 const KEPT_BYTES_MAX = 8 * 2 ** 20;
-/** Waiting for readers, in bytes. */
+/** The limit on frames that wait for slow readers. */
 const WAITING_BYTES_MAX = 64 * 2 ** 20;
 
 const NOTHING_MORE = Buffer.from('\n');
@@ -19,22 +19,22 @@ const NOTHING_MORE = Buffer.from('\n');
 export class Frames {
   readonly #kept = new Map<string, Buffer>();
   #keptBytes = 0;
-  /** Each buffer that waits, for how many readers. */
+  /** The number of readers that wait for each buffer. */
   readonly #waiting = new Map<Buffer, number>();
   #waitingBytes = 0;
-  /** Who waits, the longest first, and what ends that. */
+  /** Waiting readers, oldest first, each with the function that disconnects it. */
   readonly #readers = new Map<object, () => void>();
 
-  /** All of an event but its id. */
+  /** Returns the serialised event, without its id. */
   of(told: ServerEvent): Buffer {
     const { event, state } = told;
-    // Browsers keep the id of an event without data, and tell nobody of it.
+    // Browsers remember the id of an event without data, but do not dispatch the event.
     if (event === POSITION) return NOTHING_MORE;
     const kept = state === undefined ? undefined : this.#kept.get(state);
     if (kept !== undefined) return kept;
     const { data } = told;
     const frame = Buffer.from(`event: ${event}\ndata: ${JSON.stringify(data)}\n\n`);
-    // What was damaged is the same state once it is whole again.
+    // Do not cache a corrupt value: after repair it has the same `state`.
     if (state !== undefined && (data as { isDamaged?: true }).isDamaged !== true) this.#keep(state, frame);
     return frame;
   }
@@ -44,7 +44,7 @@ export class Frames {
     this.#kept.set(state, frame);
     this.#keptBytes += frame.length + state.length;
     if (this.#keptBytes <= KEPT_BYTES_MAX) return;
-    // Half of them at once: a Map that loses its first entry again and again steps over all that it has lost, each time.
+    // Evict half at once. If a Map's first entry is deleted repeatedly, each iteration must skip all deleted entries.
     for (const [oldest, each] of this.#kept) {
       if (this.#keptBytes <= KEPT_BYTES_MAX / 2) break;
       this.#kept.delete(oldest);
@@ -52,7 +52,7 @@ export class Frames {
     }
   }
 
-  /** A reader has not taken a frame. `drop` is called, later, when there is no room for it any more. Returns what ends the wait. */
+  /** Registers a frame that a reader has not consumed. Calls `drop` later to evict it. Returns a release function. */
   wait(frame: Buffer, drop: () => void): () => void {
     const reader = {};
     const count = this.#waiting.get(frame) ?? 0;

@@ -1,10 +1,11 @@
 /**
- * Files of the web app as gzip, for browsers that take it: hearsay's own build is a third of its size then, and a phone waits for it.
+ * Compresses the web app's files for browsers that accept gzip. Hearsay's own build shrinks to a third, which matters
+ * on a phone.
  *
- * Each file is compressed once, when it is first asked for, and kept in memory until it changes or others need the room. One at a time:
- * so it takes one thread, and the memory of one file, whoever asks.
+ * Each file is compressed on its first request and cached until it changes or is evicted. Files are compressed one at a
+ * time, so any number of clients use one thread and the memory for one file.
  *
- * Left to be sent as they are: parts of files, large ones, and types that gzip makes no smaller.
+ * Range requests, large files and incompressible types are served uncompressed.
  */
 import type { Stats } from 'node:fs';
 import { readFile } from 'node:fs/promises';
@@ -13,7 +14,7 @@ import { extname } from 'node:path';
 import { promisify } from 'node:util';
 import { gzip } from 'node:zlib';
 
-/** What gzip makes smaller, with the types that the package send tells. */
+/** Compressible extensions, with the media types that the `send` package uses. */
 const TYPES: Readonly<Record<string, string>> = {
   '.css': 'text/css; charset=utf-8',
   '.csv': 'text/csv; charset=utf-8',
@@ -31,17 +32,17 @@ const TYPES: Readonly<Record<string, string>> = {
   '.xml': 'application/xml',
 };
 
-/** Below, it saves no packet. */
+/** Compressing a smaller file does not save a packet. */
 const BYTES_MIN = 1_024;
-/** Above, it would be some 100 ms of work at once, and much memory. */
+/** A larger file would take about 100 ms and a lot of memory. */
 const BYTES_MAX = 4 * 1024 * 1024;
-/** All that is kept. An app with more of them compresses some again at each load. */
+/** Size of the cache. A larger app has some files recompressed at each load. */
 const KEPT_BYTES_MAX = 16 * 1024 * 1024;
 
-/** File systems tell the time of a change in steps of some ms: another one within the same step has the same ETag. */
+/** File timestamps advance in steps of a few ms, so two changes within one step have the same ETag. */
 const SETTLED_MS = 1_000;
 
-/** `q=0`: anything but this. */
+/** `q=0` means that gzip is not acceptable. */
 const ACCEPTED = /^gzip\s*(;\s*q=(?!0(\.0*)?$).*)?$/i;
 
 const compress = promisify(gzip);
@@ -51,10 +52,10 @@ interface Kept {
   readonly bytes: Buffer;
 }
 
-/** The type of a file that may also come as gzip: caches have to know. */
+/** Returns the media type if the file is compressible. Its responses then need a `vary` header. */
 export const textTypeOf = (file: string): string | undefined => TYPES[extname(file).toLowerCase()];
 
-/** False: it asks for a part, or for nothing but whether the file has changed, which takes no compressing. */
+/** Returns true if the client accepts gzip, except for range requests and revalidations, which need no compression. */
 export function wantsGzip({ headers }: IncomingMessage, etag: string): boolean {
   if (headers.range !== undefined || headers['if-match'] !== undefined) return false;
   const known = headers['if-none-match'] ?? '';
@@ -64,12 +65,12 @@ export function wantsGzip({ headers }: IncomingMessage, etag: string): boolean {
 }
 
 export class Gzipped {
-  /** By file; the one that was asked for last comes last. */
+  /** Keyed by file, least recently used first. */
   readonly #kept = new Map<string, Kept>();
   #keptBytes = 0;
   #last: Promise<unknown> = Promise.resolve();
 
-  /** The file as gzip; undefined where it is better sent as it is. `etag` and `stats` are of the file as it is now. */
+  /** Returns the gzipped file, or undefined if it should be sent uncompressed. `etag` and `stats` must be current. */
   of(file: string, { size, ctimeMs }: Pick<Stats, 'size' | 'ctimeMs'>, etag: string): Promise<Buffer | undefined> {
     if (size < BYTES_MIN || size > BYTES_MAX) return Promise.resolve(undefined);
     const mayChangeUnseen = Date.now() - ctimeMs < SETTLED_MS;
@@ -84,11 +85,11 @@ export class Gzipped {
     if (kept?.etag === etag) return this.#keep(file, kept);
     try {
       const plain = await readFile(file);
-      // In one piece: each piece is a trip to another thread.
+      // Use one chunk, because each chunk is a round trip to another thread.
       const bytes = await compress(plain, { level: 9, chunkSize: plain.length + BYTES_MIN });
       return isSettled ? this.#keep(file, { etag, bytes }) : bytes;
     } catch {
-      // Whoever sends it as it is finds out why, and says so.
+      // The uncompressed transfer will hit the same error and report it.
       return undefined;
     }
   }

@@ -1,18 +1,18 @@
 /**
- * Values in JSON, and back, exactly. JSON has no bytes, dates, bigints, NaN or infinities; so that a value read from one
- * node and written to another is the same value, these travel as an object with one *tag*, a key that begins with `$`:
+ * Converts values to and from JSON without loss. JSON has no bytes, dates, bigints, NaN or infinities. Each of these is
+ * encoded as an object with one *tag*, a key that begins with `$`, so a value can be copied between nodes unchanged:
  *
  *     12n                →  {"$bigint": "12"}                 NaN, ±Infinity  →  {"$number": "NaN"}, "Infinity", "-Infinity"
  *     new Date(0)        →  {"$date": "1970-01-01T00:00:00.000Z"}
  *     bytes de ad be ef  →  {"$bytes": "3q2+7w=="}            { $date: 5 }    →  {"$$date": 5}
  *
- * The last one is the escape: each key of a user's own object that begins with `$` gets one `$` more. So every value has
- * one form, and no form has two readings. Reading is strict: an unknown tag, a tag among other keys and base64 with
- * stray bits are refused rather than stored as something else.
+ * The last example is the escape: a user's key that begins with `$` gets a second `$`. Every value therefore has one
+ * unambiguous encoding. Decoding is strict. It rejects an unknown tag, a tag next to other keys, and base64 with stray
+ * bits.
  *
- * JSON numbers are doubles, here as in every browser. A fraction is rounded to the nearest one, as everywhere: 1.10 is 1.1. Of
- * whole numbers nobody expects that: 1541815603606036481 is the name of something, and 1541815603606036500 that of something
- * else. So text is read by `parseJson`, wherever it comes from, which refuses a number that would not come back with its digits.
+ * JSON numbers are doubles. A fraction is rounded to the nearest double as usual: 1.10 becomes 1.1. Rounding an integer
+ * is a surprise, because 1541815603606036481 and 1541815603606036500 may be two different ids. All input therefore goes
+ * through `parseJson`, which rejects an integer that would lose digits.
  */
 import { HearsayError, overLimit } from '../../crdts/error.ts';
 import { DEPTH_MAX, type Value } from '../../crdts/value.ts';
@@ -20,7 +20,7 @@ import { fromBase64, toBase64 } from '../system/base64.ts';
 
 export type Json = null | boolean | number | string | readonly Json[] | { readonly [key: string]: Json };
 
-/** Longer ones are written, and have to be sent, in hexadecimal: decimal digits cost the square of their number, 6 ms here. */
+/** Longer bigints use hexadecimal in both directions. Decimal conversion is quadratic and takes 6 ms at this length. */
 const BIGINT_DECIMAL_DIGITS_MAX = 100_000;
 const BIGINT_HEX_DIGITS_MAX = Math.floor(BIGINT_DECIMAL_DIGITS_MAX * 0.83);
 
@@ -30,14 +30,14 @@ const BIGINT = /^-?(0x[0-9a-f]+|[0-9]+)$/;
 const invalid = (what: string): HearsayError => new HearsayError('InvalidValue', what);
 
 /**
- * Levels of an answer, which may be made of many values: maps within each other, up to 340 of them by the length of a path, and then a value; or a
- * document of another library. The stack has room for some more.
+ * The nesting limit of a response, which can combine many values. The path length allows up to 340 nested maps, and a
+ * value or a Yjs or Automerge document can follow. The stack has room for somewhat more.
  */
 const ANSWER_DEPTH_MAX = 1_000;
 
 /**
- * The tagged form of a value. Throws `InvalidValue` for what is none: types are not there for everybody; and `ValueTooDeep` for what contains
- * itself.
+ * Returns the tagged JSON form of a value. Throws `InvalidValue` for an unsupported value, which JavaScript callers can
+ * pass, and `ValueTooDeep` for a cyclic one.
  */
 export const toJson = (value: Value): Json => jsonOf(value, 0);
 
@@ -49,16 +49,15 @@ function jsonOf(value: Value, depth: number): Json {
   throw notStorable();
 }
 
-const notStorable = (): HearsayError => invalid('it cannot be stored');
+const notStorable = (): HearsayError => invalid('Unsupported value.');
 
-const tooDeep = (): HearsayError =>
-  overLimit('ValueTooDeep', 'the depth of a value', DEPTH_MAX, 'flatten it, or use a map');
+const tooDeep = (): HearsayError => overLimit('ValueTooDeep', 'Value depth', DEPTH_MAX, 'flatten it, or use a map');
 
 function objectToJson(value: NonNullable<Value & object>, depth: number): Json {
   if (value instanceof Uint8Array) return { $bytes: toBase64(value) };
   if (value instanceof Date && !Number.isNaN(value.getTime())) return { $date: value.toISOString() };
   if (depth >= ANSWER_DEPTH_MAX) throw tooDeep();
-  // Holes, too.
+  // Unlike `map`, `Array.from` also visits holes.
   if (Array.isArray(value)) return Array.from(value as readonly Value[], (item) => jsonOf(item, depth + 1));
   const prototype: unknown = Object.getPrototypeOf(value);
   if (prototype !== null && Object.getPrototypeOf(prototype) !== null) throw notStorable();
@@ -69,7 +68,7 @@ function objectToJson(value: NonNullable<Value & object>, depth: number): Json {
   return jsonObject(fields);
 }
 
-/** An object of a user's own names, with the escape where one begins with `$`. */
+/** Builds an object from user-defined names, escaping those that begin with `$`. */
 export function jsonObject(fields: Iterable<readonly [string, Json]>): Json {
   const object: Record<string, Json> = {};
   for (const [key, field] of fields) define(object, key.startsWith('$') ? `$${key}` : key, field);
@@ -84,13 +83,13 @@ function bigintText(value: bigint): string {
 }
 
 /**
- * The value of what `JSON.parse` gave. Throws `InvalidValue` for a number beyond the doubles or a tag that is none, and
- * `ValueTooDeep`; what else cannot be stored, such as lone surrogates, is refused by the store.
+ * Decodes the result of `JSON.parse`. Throws `InvalidValue` for an out-of-range number or an invalid tag, and
+ * `ValueTooDeep`. The store rejects other invalid values, such as lone surrogates.
  */
 export function fromJson(json: unknown, depth = 0): Value {
   if (typeof json === 'number') {
     if (Number.isFinite(json)) return json;
-    throw invalid('a number is beyond the range of doubles: send {"$bigint": "…"} or {"$number": "Infinity"}');
+    throw invalid('Number out of range. Send {"$bigint": "…"} or {"$number": "Infinity"}.');
   }
   if (typeof json !== 'object' || json === null) return json as null | boolean | string;
   if (depth >= DEPTH_MAX) throw tooDeep();
@@ -99,7 +98,7 @@ export function fromJson(json: unknown, depth = 0): Value {
   return tag === undefined ? plainObject(json, depth) : tagged(tag, json as Readonly<Record<string, unknown>>);
 }
 
-/** As `fromJson`, of what a node answers. */
+/** Like `fromJson`, with the higher nesting limit of a node's response. */
 export const fromAnswer = (json: unknown): Value => fromJson(json, DEPTH_MAX - ANSWER_DEPTH_MAX);
 
 function plainObject(json: object, depth: number): Value {
@@ -113,19 +112,19 @@ function plainObject(json: object, depth: number): Value {
 function tagged(tag: string, json: Readonly<Record<string, unknown>>): Value {
   const content = json[tag];
   const what = `{${JSON.stringify(tag)}: …}`;
-  if (Object.keys(json).length > 1) throw invalid(`${what} has other keys beside its tag: write "$${tag}" for a key`);
+  if (Object.keys(json).length > 1) throw invalid(`Tag ${what} must be the only key. Write "$${tag}" for a plain key.`);
   const value = typeof content === 'string' ? untagged(tag, content) : undefined;
   if (value !== undefined) return value;
-  const form = FORMS[tag] ?? `there are the tags ${Object.keys(FORMS).join(', ')}`;
-  throw invalid(`${what} is not a value: ${form}; write "$${tag}" for a key of that name`);
+  const form = FORMS[tag] ?? `one of the tags ${Object.keys(FORMS).join(', ')}`;
+  throw invalid(`Invalid ${what}. Expected ${form}. Write "$${tag}" for a plain key.`);
 }
 
-/** What each tag takes. */
+/** The expected content of each tag, for error messages. */
 const FORMS: Readonly<Record<string, string>> = {
-  $bigint: 'it must be a whole number as text, such as {"$bigint": "12"}',
-  $date: 'it must be a day and a time with their zone, such as {"$date": "2026-12-17T00:00:00Z"}',
-  $bytes: 'it must be base64 with its padding, such as {"$bytes": "aGk="}',
-  $number: 'it must be {"$number": "NaN"}, "Infinity" or "-Infinity"',
+  $bigint: 'an integer as a string, such as {"$bigint": "12"}',
+  $date: 'a date, time and zone, such as {"$date": "2026-12-17T00:00:00Z"}',
+  $bytes: 'padded base64, such as {"$bytes": "aGk="}',
+  $number: '{"$number": "NaN"}, "Infinity" or "-Infinity"',
 };
 
 function untagged(tag: string, content: string): Value | undefined {
@@ -147,7 +146,7 @@ function dateOf(content: string): Date | undefined {
   const [, year, month, day] = (DATE.exec(content) ?? []).map(Number);
   const date = new Date(content);
   if (year === undefined || month === undefined || day === undefined || Number.isNaN(date.getTime())) return undefined;
-  // `Date` takes the 30th of February for the 2nd of March. Years are alike after 400, and those below 100 mean others.
+  // `Date` reads 30 February as 2 March. The calendar repeats every 400 years, and `Date.UTC` remaps years below 100.
   const lastDay = new Date(Date.UTC(2000 + (year % 400), month, 0)).getUTCDate();
   return day <= lastDay ? date : undefined;
 }
@@ -157,7 +156,7 @@ function bigintOf(content: string): bigint | undefined {
   const negative = content.startsWith('-');
   const digits = negative ? content.slice(1) : content;
   if (!digits.startsWith('0x') && digits.length > BIGINT_DECIMAL_DIGITS_MAX) {
-    throw invalid(`a bigint of over ${BIGINT_DECIMAL_DIGITS_MAX} decimal digits: send it in hexadecimal, as "0x…"`);
+    throw invalid(`Bigint has over ${BIGINT_DECIMAL_DIGITS_MAX} decimal digits. Send it in hexadecimal, as "0x…".`);
   }
   return negative ? -BigInt(digits) : BigInt(digits);
 }
@@ -171,33 +170,33 @@ function define<T>(object: Record<string, T>, key: string, value: T): void {
 
 // ---------------------------------------------------------------- text
 
-/** Fewer digits are always kept. */
+/** An integer with fewer digits is always exact. */
 const LONG = 16;
 const LARGE = /\d[eE]\+?\d{3}/;
-/** Where a number may stand that is rounded or infinite. */
+/** Matches where a number might be rounded or infinite. */
 const SUSPECT = /(?:^|[\s:,[])-?(?:\d{16}|\d[\d.]*[eE]\+?\d{3})/;
 
 const NUMBER = /-?\d[\d.eE+-]*/g;
 const WHOLE = /^-?\d+$/;
 
-/** Of a number, in an error. */
+/** The most characters of a number that an error quotes. */
 const NUMBER_CHARS_MAX = 60;
 
-/** As `JSON.parse`, and throws `InvalidValue` where a number would become another one; `facts.number`: which. */
+/** Like `JSON.parse`, but throws `InvalidValue` if a number would change. `facts.number` is that number. */
 export function parseJson(text: string): unknown {
   const json: unknown = JSON.parse(text);
   checkNumbers(text);
   return json;
 }
 
-/** `text`: JSON. Throws `InvalidValue` as `parseJson`. */
+/** Checks the numbers in JSON text. Throws `InvalidValue` like `parseJson`. */
 export function checkNumbers(text: string): void {
-  // Few texts have such a number, and all others are to cost next to nothing.
+  // Fast path: few texts contain such a number.
   if ((!hasLongDigits(text) && !LARGE.test(text)) || !SUSPECT.test(text)) return;
   for (const part of outsideStrings(text)) for (const [number] of part.matchAll(NUMBER)) checkNumber(number);
 }
 
-/** Whether so many digits follow each other. One of them stands at a multiple of their number, so that the rest is skipped. */
+/** Looks for a run of `LONG` digits. Such a run covers a multiple of `LONG`, so other positions are skipped. */
 function hasLongDigits(text: string): boolean {
   for (let at = LONG - 1; at < text.length; at += LONG) {
     let [first, end] = [at, at];
@@ -216,15 +215,15 @@ function checkNumber(text: string): void {
   if (isWhole ? comesBack(text) : Number.isFinite(Number(text))) return;
   const number = text.length > NUMBER_CHARS_MAX ? `${text.slice(0, NUMBER_CHARS_MAX)}…` : text;
   const what = isWhole
-    ? `${number} has more digits than a JSON number keeps: write {"$bigint": "${number}"}, or text in quotes`
-    : `${number} is larger than any JSON number: write it as text, in quotes`;
+    ? `${number} has too many digits for a JSON number. Write {"$bigint": "${number}"} or a string.`
+    : `${number} is too large for a JSON number. Write it as a string.`;
   throw new HearsayError('InvalidValue', what, { number, isWhole });
 }
 
-/** The largest double has 309 digits, and a sign. Beyond that the work would be for nothing, and a lot. */
+/** The largest double has 309 digits and a sign. Converting longer text would be slow and pointless. */
 const WHOLE_CHARS_MAX = 310;
 
-/** Whether the double is written with the same digits. */
+/** Returns true if the nearest double prints with the same digits. */
 function comesBack(text: string): boolean {
   if (text.length < LONG) return true;
   if (text.length > WHOLE_CHARS_MAX) return false;
@@ -243,7 +242,7 @@ function* outsideStrings(text: string): Generator<string> {
   }
 }
 
-/** Behind its closing quote: the first one with an even number of backslashes before it. */
+/** Returns the index after the closing quote, which is the first quote preceded by an even number of backslashes. */
 function endOfString(text: string, from: number): number {
   for (let quote = text.indexOf('"', from); quote >= 0; quote = text.indexOf('"', quote + 1)) {
     let slashes = 0;

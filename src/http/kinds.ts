@@ -1,6 +1,6 @@
 /**
- * Lists and documents by those names. Both are stored as maps, and answers that name the stored type say `map`. Requests may ask for
- * `type=list` or `type=document`, and a map that holds one of them comes with `kinds`.
+ * Exposes lists and documents by name. Both are stored as maps, so responses that give the stored type say `map`. A
+ * request can use `type=list` or `type=document`, and a map that holds either is returned with `kinds`.
  */
 import { HearsayError } from '../../crdts/error.ts';
 import type { Place } from '../../crdts/handles.ts';
@@ -11,7 +11,7 @@ import type { Value } from '../../crdts/value.ts';
 import type { Writes } from './api-store.ts';
 import { list, oneOf, type Schema } from './schema.ts';
 
-/** What `type` may be in a request. */
+/** The values of `type` in a request. */
 export type AskedType = TypeName | MapKind;
 
 export const isInMap = (type: AskedType | undefined): type is 'list' | 'document' =>
@@ -21,15 +21,16 @@ export const storedType = (type: AskedType): TypeName => (isInMap(type) ? 'map' 
 
 export const KINDS: Schema = {
   ...list(oneOf('map', 'list', 'document')),
-  description: 'Of a map that holds a list or a document: all that it holds. `map` stands for ordinary fields.',
+  description:
+    'Present if a map holds a list or a document. Lists every kind that it holds; `map` means ordinary fields.',
 };
 
-/** The `kinds` field for what `place` gives, as `type`. It is left out for an ordinary map, and for one that cannot be read. */
+/** Returns the `kinds` field for `place`, or undefined for other types, ordinary maps and unreadable maps. */
 export function kindsField(place: () => Place<Writes>, type: TypeName): { kinds: MapKind[] } | undefined {
   if (type !== 'map') return undefined;
   try {
     const map = place().map();
-    // Most maps have no name this late in the order, and cost one seek.
+    // Most maps have no field name that sorts this late, so they cost one seek.
     if (map.keys({ after: ITEM }).next().done === true) return undefined;
     const kinds = [...kindsIn(map['host'], map.path)];
     return kinds.some(isInMap) ? { kinds } : undefined;
@@ -44,10 +45,10 @@ export function removeKind(place: Place<Writes>, kind: MapKind): Writes {
   return removeFields(map['host'], map.path, kind);
 }
 
-/** The list in a map that was read whole. */
+/** Extracts the list from a map that was read in full. */
 export const listIn = (map: Value): Value =>
   Array.isArray(map) ? map : itemsOfFields(new Map(Object.entries(map as object)));
 
-/** A map that was read whole, without the fields of its list. */
+/** Removes the list's fields from a map that was read in full. */
 export const withoutList = (map: Value): Value =>
   Object.fromEntries(Object.entries(map as object).filter(([name]) => kindOfName(name) !== 'list'));

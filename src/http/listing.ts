@@ -1,7 +1,7 @@
 /**
- * Listing a page at a time: keys, the fields of a map, the elements of a set. `after` is the last one of the page before,
- * so a cursor never goes stale, and what comes and goes between two pages neither repeats nor hides others. Only what is on
- * the page is read, so that a container of any size can be read whole.
+ * Paginated listing of keys, map fields and set elements. The cursor `after` is the last item of the previous page, so
+ * it never goes stale, and changes between pages never repeat or hide other items. Only the requested page is read, so
+ * a container of any size can be listed.
  */
 import { ITEM } from '../../crdts/list-fields.ts';
 import type { Value } from '../../crdts/value.ts';
@@ -14,23 +14,26 @@ import { type Address, elementOf, isSet, placeAt, type SetType } from './values.
 
 const ITEMS_DEFAULT = 100;
 const ITEMS_MAX = 1_000;
-/** Of every listing. */
+/** Parameters of every listing. */
 export const PAGE_PARAMETERS = {
-  after: { schema: TEXT, description: 'The `next` of the page before.' },
-  limit: { schema: { ...integer(1, ITEMS_MAX), default: ITEMS_DEFAULT }, description: 'The most that a page has.' },
+  after: { schema: TEXT, description: 'The `next` value of the previous page.' },
+  limit: {
+    schema: { ...integer(1, ITEMS_MAX), default: ITEMS_DEFAULT },
+    description: 'The maximum number of items per page.',
+  },
 } satisfies Parameters;
 
-/** Of listings of values. Each tells that a page of a container is asked for, and not the whole. */
+/** Parameters of value listings. Any of them requests a page of a container instead of its whole value. */
 export const CONTENT_PARAMETERS = {
   ...PAGE_PARAMETERS,
-  reverse: { schema: BOOLEAN, description: 'The last first.' },
-  values: { schema: BOOLEAN, description: 'Values come along, as far as they are not too large.' },
+  reverse: { schema: BOOLEAN, description: 'List in reverse order.' },
+  values: { schema: BOOLEAN, description: 'Include values, unless they are too large.' },
 } satisfies Parameters;
 
-/** How many items a page is to have. */
+/** Returns the requested page size. */
 export const limitOf = (query: Query): number => query.number('limit') ?? ITEMS_DEFAULT;
 
-/** `next` is the `after` of the next page, null on the last one. */
+/** `next` is the `after` of the next page, or null on the last page. */
 export interface Page {
   readonly items: Json;
   readonly next: string | null;
@@ -38,7 +41,7 @@ export interface Page {
 
 type Asking = Pick<Call, 'store' | 'query' | 'signal'>;
 
-/** Its items: `{ key, type, kinds?, value?, records?, bytes?, isMore? }`, one for each type under a key. */
+/** Items are `{ key, type, kinds?, value?, records?, bytes?, isMore? }`, one for each type under a key. */
 export async function listKeys({ store, query, signal }: Asking): Promise<Page> {
   const range = { ...rangeOf(query), after: query.text('after'), signal: signal() };
   const { items, next } = await store.inspect().list({
@@ -55,12 +58,12 @@ export async function listKeys({ store, query, signal }: Asking): Promise<Page> 
   return { items: listed, next };
 }
 
-/** A map's items: `{ field, type, value? }`, one for each type under a field. A set's are its elements. */
+/** A map's items are `{ field, type, value? }`, one for each type under a field. A set's items are its elements. */
 export async function listContents(asking: Asking, address: Address, type: AskedType | undefined): Promise<Page> {
   if (type === 'list') return listItems(asking, address);
   if (type === 'map') return listFields(asking, address);
   if (isSet(type)) return listElements(asking, address, type);
-  throw invalidRequest('pages are of sets, maps and lists: add type=set, set-remove-wins, map or list to the URL');
+  throw invalidRequest('Only sets, maps and lists have pages. Add type=set, set-remove-wins, map or list to the URL.');
 }
 
 async function listFields({ store, query, signal }: Asking, address: Address): Promise<Page> {
@@ -95,9 +98,10 @@ async function listItems({ store, query }: Asking, { key, fields }: Address): Pr
   return { items, next: null };
 }
 
-/** The cursor is an element's JSON, as `element` is in the query. */
+/** The cursor is an element as JSON, like the `element` query parameter. */
 async function listElements({ store, query, signal }: Asking, { key, fields }: Address, type: SetType): Promise<Page> {
-  if (query.flag('values')) throw invalidRequest("'values' goes with maps: the elements of a set are all there is");
+  if (query.flag('values'))
+    throw invalidRequest("'values' does not apply to sets. Their elements are always included.");
   const text = query.text('after');
   const after = text === undefined ? undefined : elementOf('after', text);
   const range = { ...rangeOf(query), after, signal: signal() };

@@ -1,6 +1,6 @@
 /**
- * The OpenAPI 3.1 document of the API, made from the table of routes: paths, parameters, bodies, answers, and of each
- * answer that is an error the codes it can have. Nothing is written twice, so nothing can be out of date.
+ * Generates the OpenAPI 3.1 document from the route table: paths, parameters, bodies, responses and error codes.
+ * Nothing is written twice, so the document cannot go out of date.
  */
 import { STATUS_CODES } from 'node:http';
 import { statusOfCode } from './problem.ts';
@@ -8,22 +8,22 @@ import type { Parameters } from './request.ts';
 import type { AnswerShape, Route } from './route.ts';
 import { object, type Schema, table, TEXT } from './schema.ts';
 
-/** Raised with what is not there in earlier ones; the routes begin with its first number. */
+/** Increase it when the API gains a feature. The major version is the prefix of the routes. */
 const VERSION = '1.1';
 
-/** What the part of a path in braces is. */
+/** Descriptions of the path parameters. */
 const PATH_PARAMETERS: Parameters = {
   key: {
     schema: { ...TEXT, minLength: 1 },
-    description: 'A key; a leading ~ is dropped, so `~.` is the key `.`, and `~` the empty one.',
+    description: 'A key. A leading ~ is dropped, so `~.` is the key `.` and `~` is the empty key.',
   },
-  node: { schema: TEXT, description: 'The id of a node, 32 hexadecimal digits.' },
-  id: { schema: TEXT, description: 'The id of a token, 16 hexadecimal digits.' },
+  node: { schema: TEXT, description: 'A node id: 32 hexadecimal digits.' },
+  id: { schema: TEXT, description: 'A token id: 16 hexadecimal digits.' },
 };
 
-/** Codes that any request can end in. */
+/** Error codes that any request can return. */
 export const COMMON_CODES = ['InvalidRequest', 'RequestTimeout', 'HeadersTooLarge', 'Internal'];
-/** Of requests that somebody in particular must make. */
+/** Error codes of routes that need authentication. */
 export const ADMISSION_CODES = [
   'Closing',
   'ForeignHost',
@@ -38,15 +38,15 @@ export const ADMISSION_CODES = [
   'TokenRequired',
   'TokenRevoked',
 ];
-/** Of requests with a body. */
+/** Error codes of routes that take a body. */
 export const BODY_CODES = ['BodyNotJson', 'BodyTooLarge', 'InvalidJson', 'InvalidValue'];
 
 const PROBLEM = object(
   {
     title: TEXT,
     status: { type: 'integer' },
-    code: { ...TEXT, description: 'Stable; docs/reference/ERRORS.md explains each.' },
-    detail: { ...TEXT, description: 'For people.' },
+    code: { ...TEXT, description: 'A stable error code. See docs/reference/ERRORS.md.' },
+    detail: { ...TEXT, description: 'A human-readable message. Its wording may change.' },
     'facts?': table({}),
   },
   { title: 'Problem', description: 'RFC 9457.' },
@@ -54,14 +54,14 @@ const PROBLEM = object(
 
 type Node = Readonly<Record<string, unknown>>;
 
-/** Every code that a route's answer can have, each once, in order. */
+/** Returns all error codes of a route, sorted and without duplicates. */
 export function codesOf({ needs, body, path, codes = [] }: Route): string[] {
   const all = [
     ...COMMON_CODES,
     ...codes,
     ...(needs === 'nobody' ? [] : ADMISSION_CODES),
     ...(body === undefined ? [] : BODY_CODES),
-    // An empty part of a path is another path.
+    // A path with an empty parameter matches no route.
     ...(path.includes('{') ? ['RouteUnknown'] : []),
   ];
   return [...new Set(all)].toSorted();
@@ -79,7 +79,7 @@ export function documentOf(routes: readonly Route[]): object {
     info: {
       title: 'hearsay',
       version: VERSION,
-      description: 'A replicated key-value store, as one of its nodes serves it. docs/reference/HTTP.md explains more.',
+      description: 'The HTTP API of a node of hearsay, a replicated key-value store. See docs/reference/HTTP.md.',
       license: { name: 'MIT', identifier: 'MIT' },
     },
     servers: [{ url: '/' }],
@@ -90,7 +90,7 @@ export function documentOf(routes: readonly Route[]): object {
         bearer: {
           type: 'http',
           scheme: 'bearer',
-          description: 'A token, `hearsay token create`. Programs on the machine of the node need none.',
+          description: 'A token from `hearsay token create`. Programs on the same machine as the node need no token.',
         },
       },
     },
@@ -111,7 +111,10 @@ function operationOf(route: Route, components: Components): Node {
     summary,
     ...(needs === 'nobody'
       ? { security: [] }
-      : { description: `Needs a token that may ${needs}, or none on this machine.`, security: [{ bearer: [] }, {}] }),
+      : {
+          description: `Requires a token with ${needs} permission, except on the same machine as the node.`,
+          security: [{ bearer: [] }, {}],
+        }),
     ...(parameters.length > 0 && { parameters }),
     ...(body && {
       requestBody: { required: true, content: { 'application/json': { schema: components.request(body) } } },
@@ -150,7 +153,7 @@ function successOf(answer: AnswerShape, components: Components): Node {
       const names = Object.keys(answer.events);
       const events = Object.entries(answer.events).map(([event, data]) => [event, components.answer(data)]);
       return {
-        description: `Server-sent events: ${names.join(', ')}. The data of each is JSON, as x-events says.`,
+        description: `Server-sent events: ${names.join(', ')}. Each event's data is JSON, with the schema given in x-events.`,
         content: { 'text/event-stream': { schema: TEXT, 'x-events': Object.fromEntries(events) as Node } },
       };
     }
@@ -172,7 +175,7 @@ function headersOf(headers: Parameters, components: Components): Node {
   );
 }
 
-/** One response for each status, which lists its codes. */
+/** Returns one response per HTTP status, listing its error codes. */
 function problemsOf(codes: readonly string[], components: Components): Node {
   const byStatus = new Map<number, string[]>();
   for (const code of codes) {
@@ -187,7 +190,7 @@ function problemsOf(codes: readonly string[], components: Components): Node {
   return Object.fromEntries(responses) as Node;
 }
 
-/** Schemas as the document has them: those with a title stand in one place. */
+/** Converts schemas for the document. A schema with a title is defined once and referenced. */
 class Components {
   readonly schemas: Record<string, unknown> = {};
 
@@ -195,7 +198,7 @@ class Components {
     return this.#of(schema, {});
   }
 
-  /** Of requests: fields that are not named are refused. */
+  /** Request schemas reject unknown fields. */
   request(schema: Schema): Node {
     return this.#of(schema, { additionalProperties: false });
   }

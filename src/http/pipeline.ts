@@ -1,13 +1,13 @@
 /**
- * The pipeline: what happens to every request, whichever way it came (api.ts has the three ways).
+ * The steps that every request goes through, from any of the three entry points in api.ts.
  *
- *     find the route ─▶ who is it (callers.ts) ─▶ check rights and query ─▶ is there room (slots.ts)
+ *     find the route ─▶ authenticate (callers.ts) ─▶ check permissions and query ─▶ take a slot (slots.ts)
  *                                                                                      │
  *                                          handle ◀─ check headers and body ◀──────────┘
  *
- * `answer` is all of it, from top to bottom. What is wrong on the way is thrown; whoever brought the request says it.
+ * `answer` runs these steps in order. It throws errors, and the entry point turns them into responses.
  *
- * Always true: of a stranger's body no more than a kilobyte is read; a stream ends with its token.
+ * Invariants: at most 1 KiB of an unauthenticated body is read. A stream ends when its token expires or is revoked.
  */
 import type { IncomingMessage } from 'node:http';
 import { HearsayError } from '../../crdts/error.ts';
@@ -20,39 +20,39 @@ import type { Body, Caller, Context, Headers, Route } from './route.ts';
 import { findRoute } from './routes.ts';
 import { type Kind, Slot, Slots } from './slots.ts';
 
-/** How long what waits for other members may go on when the node closes: most of it ends sooner. */
+/** How long waits for other members may continue after the node starts closing. Most finish sooner. */
 const FINISH_MS = 1_000;
-/** Between two looks at whether the tokens of streams are still good. A look costs some microseconds for each stream. */
+/** The interval between checks of the tokens of open streams. A check takes a few microseconds per stream. */
 const TOKENS_LOOK_MS = 1_000;
 
 const REMOVED_WARNING =
-  'this node was removed from its cluster: writes stay on it and reach no other node until it is started with --rejoin';
+  'This node was removed from its cluster. Writes will not reach other nodes until it is started with --rejoin.';
 
-/** A request on its way: what it came with, then what was found out about it. */
+/** A request in progress: its inputs, followed by the fields that the pipeline fills in. */
 export interface Visit {
   readonly method: string;
   readonly url: string;
   readonly headers: Headers;
-  /** Says who asks. null: who holds the store in this process, and may do everything, without limits. */
+  /** Identifies the caller. Null for an in-process call, which has full permissions and no limits. */
   readonly request: IncomingMessage | null;
-  /** The token, where it is not in the headers. */
+  /** The token, if it is not in the headers. */
   readonly bearer?: string | undefined;
   readonly requestId: string;
-  /** Of the caller, then of the span. */
+  /** The caller's trace context, replaced by the request's span once that starts. */
   traceparent: string | undefined;
   readonly beginMs: number;
-  /** Called once, if the route reads a body. `bytesMax`: if it is to be smaller than others. */
+  /** Reads the body. Called once, if the route takes one. `bytesMax` lowers the size limit. */
   readonly body: (bytesMax?: number) => Body | Promise<Body>;
-  /** Ends what waits. Called by what waits; there is a slot by then. */
+  /** Returns the signal that cancels waits. Only called after the request has a slot. */
   readonly signal: () => AbortSignal;
-  /** Resolves when its client has been answered what it asked before; undefined: it has been. */
+  /** Resolves when the earlier requests on this connection have finished. Undefined if there are none. */
   readonly turn?: Promise<unknown> | undefined;
-  /** Of the answer, whatever it is. All go to `writeHead`: with `setHeader` before it, that takes node:http much longer. */
+  /** Headers for any response, including errors. They all go to `writeHead`, because `setHeader` is much slower. */
   readonly told: Record<string, string>;
 
   route?: Route;
   span?: Span | null;
-  /** To be given back to `slots` when it is over. */
+  /** Must be returned to `slots` when the request ends. */
   slot?: Slot;
 }
 
@@ -104,7 +104,7 @@ export class Pipeline {
     return replyOf(await route.handle(call), mediaOf(route));
   }
 
-  /** Health is told to anybody, at any time. */
+  /** Public routes, such as health checks, need no authentication and still respond during shutdown. */
   #callerOf({ request, bearer }: Visit, { needs }: Route): Caller {
     if (needs === 'nobody') return OWNER;
     if (this.#isClosing) throw closing();
@@ -122,14 +122,14 @@ export class Pipeline {
     }
   }
 
-  /** Nothing is done for a client that has gone meanwhile. */
+  /** Throws if the client disconnected during the wait. */
   async #waitFor(turn: Promise<unknown>, { signal }: Visit): Promise<void> {
     const isGone = signal();
     await turn;
     isGone.throwIfAborted();
   }
 
-  /** Of what is asked once and answered once: a stream may go on for days, and health is asked for every second. */
+  /** Traces only authenticated JSON routes. A stream can last for days, and health checks run every second. */
   #beginSpan({ beginMs, traceparent }: Visit, { method, path, needs, answer }: Route): Span | null {
     const { spans } = this.#parts;
     if (spans === null || needs === 'nobody' || answer.type !== 'json') return null;
@@ -137,7 +137,7 @@ export class Pipeline {
     return spans.request(`${method} ${path}`, traceparent, { attributes, beginMs });
   }
 
-  /** Those whose token is not taken any more. */
+  /** Ends streams whose token has expired or been revoked. */
   #endStreams(): void {
     let count = 0;
     for (const slot of this.slots.all()) {
@@ -150,7 +150,7 @@ export class Pipeline {
     this.#looks = undefined;
   }
 
-  /** Ends the streams, refuses what comes, and resolves when `underWay` has been answered; what waits has not much longer. */
+  /** Ends streams, rejects new requests, and resolves when `underWay` has finished. Cancels waits after `FINISH_MS`. */
   async close(underWay: Iterable<Promise<void>>): Promise<void> {
     this.#isClosing = true;
     clearInterval(this.#looks);
@@ -163,9 +163,12 @@ export class Pipeline {
   }
 }
 
-/** Also of a write that waits for others: it is durable here, and spreads from here or after the next start. */
+/** Also thrown by a write that waits for a quorum. The write is durable here and replicates now or after a restart. */
 export const closing = (): HearsayError =>
-  new HearsayError('Closing', 'the node is closing: ask another one. What it has written it keeps, and spreads');
+  new HearsayError(
+    'Closing',
+    'The node is shutting down. Use another node. Completed writes are kept and will replicate.',
+  );
 
 function mediaOf({ answer }: Route): string {
   if (answer.type === 'json') return 'application/json';

@@ -1,18 +1,18 @@
 /**
- * Clients that send several requests at once over one connection (HTTP/1.1 pipelining).
+ * HTTP/1.1 pipelining: several outstanding requests on one connection.
  *
- * They are answered as if each had waited for the answer before: what reads begins after the writes before it, and what writes after all before it
- * (RFC 9112, 9.3.2).
+ * Requests behave as if each had waited for the previous response. A read starts after all earlier writes, and a write
+ * starts after all earlier requests (RFC 9112, 9.3.2).
  *
- * Node gives an answer that waits behind others no socket before its turn comes, and tells it nothing when the client goes. Whoever waits for its `close`
- * would wait for ever, and keep the room that it took. Here it is closed like any other.
+ * Node gives a queued response no socket until its turn, and does not notify it when the client disconnects. Code that
+ * waits for its `close` event would hang and keep its slot, so this file emits that event.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 
 const waiting = new WeakMap<Socket, Set<ServerResponse>>();
 
-/** To be called for each request as it comes. */
+/** Call this for each request as it arrives. */
 export function closeWithClient({ socket }: IncomingMessage, response: ServerResponse): void {
   if (response.socket !== null) return;
   let responses = waiting.get(socket);
@@ -26,26 +26,26 @@ export function closeWithClient({ socket }: IncomingMessage, response: ServerRes
 
 function closeAll(socket: Socket): void {
   for (const response of waiting.get(socket) ?? []) {
-    // Whose turn had come, Node has told.
+    // Node has already notified the response that had the socket.
     if (response.socket !== null || response.closed) continue;
     response.destroy();
     response.emit('close');
   }
 }
 
-/** What is under way on a connection. */
+/** The requests in progress on one connection. */
 interface Line {
   count: number;
-  /** Resolves when all that came so far has been answered. */
+  /** Resolves when all requests so far have finished. */
   all: Promise<unknown>;
-  /** The same of what writes, and of all before it. */
+  /** Resolves when the last write, and every request before it, has finished. */
   writes: Promise<unknown>;
 }
 
 export interface Turn {
-  /** undefined: it may begin. */
+  /** Resolves when the request may start. Undefined if it may start now. */
   readonly comes: Promise<unknown> | undefined;
-  /** To be called when it has been answered, or never will be. */
+  /** Call this when the request has finished or been abandoned. */
   readonly end: () => void;
 }
 
@@ -53,7 +53,7 @@ const SAFE: ReadonlySet<string | undefined> = new Set(['GET', 'HEAD', 'OPTIONS']
 
 const lines = new WeakMap<Socket, Line>();
 
-/** To be called for each request as it comes. */
+/** Call this for each request as it arrives. */
 export function takeTurn({ socket, method }: IncomingMessage): Turn {
   let line = lines.get(socket);
   if (line === undefined || line.count === 0) {

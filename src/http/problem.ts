@@ -1,16 +1,16 @@
 /**
- * Errors over HTTP: one shape (RFC 9457, application/problem+json), one table from the library's codes to statuses.
+ * HTTP error responses (RFC 9457, application/problem+json), and the mapping from error codes to HTTP statuses.
  *
  *     HTTP/1.1 400 Bad Request
- *     {"title": "Bad Request", "status": 400, "code": "InvalidTtl", "detail": "a time to live is …", "facts": {"ttlMs": -1}}
+ *     {"title": "Bad Request", "status": 400, "code": "InvalidTtl", "detail": "…", "facts": {"ttlMs": -1}}
  *
- * `code` is API, the same word that the library throws; `detail` is for people. `facts` holds what can be said in plain
- * JSON values, and is left out when there is nothing.
+ * `code` is part of the API and is the same code that the library throws. `detail` is a human-readable message. `facts`
+ * holds the error's facts that are plain JSON values, and is omitted if there are none.
  */
 import { STATUS_CODES } from 'node:http';
 import { HearsayError } from '../../crdts/error.ts';
 
-/** Codes that a request can end in. One that is not here is our own fault, hence 500. All are explained in docs/reference/ERRORS.md. */
+/** The expected error codes, explained in docs/reference/ERRORS.md. Any other code is a bug and gives 500. */
 const STATUS_OF_CODE: Readonly<Record<string, number>> = {
   InvalidAmount: 400,
   InvalidClock: 400,
@@ -79,7 +79,7 @@ const STATUS_OF_CODE: Readonly<Record<string, number>> = {
   StorageFull: 507,
 };
 
-/** Of one that is not in the table: 500. */
+/** Returns 500 for a code that is not in the table. */
 export const statusOfCode = (code: string): number => STATUS_OF_CODE[code] ?? 500;
 
 type Fact = string | number | boolean | readonly string[];
@@ -96,10 +96,10 @@ export function isExpected(error: unknown): error is HearsayError {
   return error instanceof HearsayError && STATUS_OF_CODE[error.code] !== undefined;
 }
 
-/** What the client is told of an error. Of one that nobody expected, nothing: it may hold what is not the client's. */
+/** Converts an error for the client. An unexpected error is not described, because it may contain private data. */
 export function problemOf(error: unknown): Problem {
   if (!isExpected(error)) {
-    const detail = 'the node failed to answer; its log says more';
+    const detail = 'Internal error. See the log of the node for details.';
     return { title: 'Internal Server Error', status: 500, code: 'Internal', detail };
   }
   const status = STATUS_OF_CODE[error.code]!;

@@ -1,6 +1,4 @@
-/**
- * Replies: what became of a request, before it goes over a wire or is handed over within the process.
- */
+/** The result of a request, before it is sent over a connection or returned in process. */
 import { frames, idOf } from './events.ts';
 import { type Problem, problemOf } from './problem.ts';
 import type { Answer } from './route.ts';
@@ -8,16 +6,16 @@ import { MethodNotAllowed } from './routes.ts';
 
 export interface Reply {
   readonly status: number;
-  /** Names in lower case; with `content-type`, without a length. */
+  /** Lower-case names. Includes `content-type` but not `content-length`. */
   readonly headers: Readonly<Record<string, string>>;
   readonly answer: Answer;
 }
 
 const HEADERS = {
-  // An answer is true for this moment only.
+  // A response is valid only at the time it is sent.
   'cache-control': 'no-store',
   'x-content-type-options': 'nosniff',
-  // Even an image tag of another site's page shall not load it.
+  // Stops pages of other sites from loading it, even in an image tag.
   'cross-origin-resource-policy': 'same-origin',
 };
 
@@ -41,13 +39,13 @@ export function refusalOf(error: unknown): Reply {
   return { status, headers, answer: { json: problem } };
 }
 
-/** Most of what is refused for now is over in a moment; what takes longer says so. */
+/** Most temporary errors pass within a second. Longer ones set `retryMs`. */
 const secondsUntilRetry = ({ facts }: Problem): number =>
   Math.max(1, Math.ceil(Number(facts?.['retryMs'] ?? 0) / 1_000));
 
 export const jsonText = (json: unknown): string => `${JSON.stringify(json)}\n`;
 
-/** The same as `fetch` would give it, for clients that ask within the process. */
+/** Converts a reply to a `fetch` response, for in-process clients. */
 export function responseOf({ status, headers, answer }: Reply): Response {
   return new Response(bodyOf(answer), { status, headers });
 }
@@ -63,7 +61,7 @@ async function* framesOf(events: Extract<Answer, { events: unknown }>['events'])
   for await (const event of events) yield Buffer.concat([idOf(event), frames.of(event)]);
 }
 
-/** Asks for the next only when the last was taken. */
+/** Requests the next chunk only after the previous one is consumed. */
 function streamOf(source: AsyncIterable<Uint8Array>): ReadableStream<Uint8Array> {
   const iterator = source[Symbol.asyncIterator]();
   return new ReadableStream<Uint8Array>(

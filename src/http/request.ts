@@ -1,44 +1,44 @@
 /**
- * Reading requests: the target, the query, the body. Everything is checked once, here, and refused when it is not exactly
- * what a route asks for: a misspelt `ttl=5` that is silently ignored costs its author more than an error does.
+ * Parses and validates the URL, query and body of a request. Anything that the route does not declare is rejected,
+ * because silently ignoring a misspelt `ttl=5` does more harm than an error.
  *
- * URLs are taken literally. `decodeURIComponent` is strict where `URL` and `URLSearchParams` repair: half a UTF-8
- * character would become U+FFFD, and another key than the one that was meant.
+ * URLs are decoded with `decodeURIComponent`, which is strict. `URL` and `URLSearchParams` would replace an incomplete
+ * UTF-8 character with U+FFFD and so address a different key.
  */
 import type { IncomingMessage } from 'node:http';
 import { HearsayError, overLimit } from '../../crdts/error.ts';
 import { checkNumbers } from './json.ts';
 import { mismatchOf, type Schema } from './schema.ts';
 
-/** The largest body, in bytes. The largest value, 1 MiB, fits however its JSON is written: a character that is escaped takes up to 6 for one. */
+/** The body size limit. It fits the largest value (1 MiB) even if each byte is escaped as 6 characters. */
 export const BODY_BYTES_MAX = 8 * 2 ** 20;
 
 /**
- * What makes a body of over 2 MiB long is long texts, with much that is escaped. Others would wait for seconds until one of as many elements is read, and no value
- * has so many.
+ * Larger bodies are also checked against `ELEMENTS_MAX`. A valid body exceeds 2 MiB only through long, heavily escaped
+ * strings. No value has that many elements, and parsing them would block other requests for seconds.
  */
 const PLAIN_BYTES_MAX = 2 * 2 ** 20;
 const ELEMENTS_MAX = 2 ** 20;
 
-/** The same of a request that anybody may send, without being let in. */
+/** The body size limit for unauthenticated requests. */
 export const STRANGERS_BODY_BYTES_MAX = 1_024;
 
-/** What is read and thrown away of a body that is too large, so that the client gets to read its answer. */
+/** How much of a rejected body is read and discarded, so that the client can read the error response. */
 const DISCARDED_BYTES_MAX = 16 * 2 ** 20;
-/** For a client to read its last answer. */
+/** How long a closing connection stays open for the client to read the last response. */
 export const LINGER_MS = 1_000;
 
 export interface Target {
-  /** The parts of the path, decoded: ['v1', 'keys', 'user:1']. */
+  /** The decoded path segments: ['v1', 'keys', 'user:1']. */
   readonly segments: readonly string[];
   readonly query: ReadonlyMap<string, readonly string[]>;
 }
 
 export const invalidRequest = (what: string): HearsayError => new HearsayError('InvalidRequest', what);
 
-/** Throws `InvalidRequest` when it is not a path with an optional query, percent-encoded UTF-8. */
+/** Throws `InvalidRequest` unless `url` is a path with an optional query, in percent-encoded UTF-8. */
 export function parseTarget(url: string): Target {
-  if (!url.startsWith('/')) throw invalidRequest('the target of a request is a path that begins with /');
+  if (!url.startsWith('/')) throw invalidRequest('The request target must be a path that begins with /.');
   const mark = url.indexOf('?');
   const path = mark < 0 ? url : url.slice(0, mark);
   const query = new Map<string, string[]>();
@@ -54,7 +54,7 @@ export function parseTarget(url: string): Target {
   return { segments: segmentsOf(path), query };
 }
 
-/** Of a URL, or of its path alone. Throws `InvalidRequest`. */
+/** Returns the decoded path segments of a URL or path. Throws `InvalidRequest`. */
 export const segmentsOf = (url: string): string[] => url.replace(/\?.*/s, '').slice(1).split('/').map(decode);
 
 const decodeQuery = (text: string): string => decode(text.replaceAll('+', ' '));
@@ -63,36 +63,36 @@ function decode(text: string): string {
   try {
     return decodeURIComponent(text);
   } catch {
-    throw invalidRequest(`'${text.slice(0, 80)}' in the URL is not percent-encoded UTF-8`);
+    throw invalidRequest(`'${text.slice(0, 80)}' in the URL is not percent-encoded UTF-8.`);
   }
 }
 
-/** What may be in a query, or a header, by its name. */
+/** The allowed query parameters or headers, by name. */
 export type Parameters = Readonly<Record<string, Parameter>>;
 
 export interface Parameter {
-  /** Of the text; numbers and booleans are converted, and a list is one that may be there several times. */
+  /** Numbers and booleans are converted from text. A parameter with an array schema may be repeated. */
   readonly schema: Schema;
   readonly description: string;
   /** The text is JSON. */
   readonly isJson?: boolean;
 }
 
-/** A request's query: every value has been checked against its parameter. A name may be there once, save those of lists. */
+/** A query whose values have been validated. Only array parameters may be repeated. */
 export class Query {
   readonly #values = new Map<string, unknown>();
 
-  /** Throws `InvalidRequest` for a name that is not among `known`, and for what its schema refuses. */
+  /** Throws `InvalidRequest` for a name that is not in `known` or a value that fails its schema. */
   constructor(values: ReadonlyMap<string, readonly string[]>, known: Parameters = {}) {
     for (const [name, texts] of values) {
       const parameter = Object.hasOwn(known, name) ? known[name] : undefined;
       if (parameter === undefined) {
         const names = Object.keys(known).join(', ') || 'none';
-        throw invalidRequest(`unknown query parameter '${name.slice(0, 80)}'; this route knows: ${names}`);
+        throw invalidRequest(`Unknown query parameter '${name.slice(0, 80)}'. This route accepts: ${names}.`);
       }
       const isList = parameter.schema.type === 'array';
       if (texts.length > 1 && !isList) {
-        throw invalidRequest(`the query parameter '${name}' is there ${texts.length} times`);
+        throw invalidRequest(`Query parameter '${name}' appears ${texts.length} times. Send it once.`);
       }
       this.#values.set(name, isList ? texts : valueOf(name, texts[0] ?? '', parameter.schema));
       checkParameter(parameter, this.#values.get(name), `'${name}'`);
@@ -107,7 +107,7 @@ export class Query {
     return this.#values.get(name) as T | undefined;
   }
 
-  /** Of one that may be there several times. */
+  /** Returns all values of a repeatable parameter. */
   all(name: string): readonly string[] {
     return (this.#values.get(name) ?? []) as readonly string[];
   }
@@ -127,10 +127,10 @@ function valueOf(name: string, text: string, { type }: Schema): unknown {
   if (type !== 'boolean') return text;
   if (text === 'true' || text === '') return true;
   if (text === 'false') return false;
-  throw invalidRequest(`'${name}' must be true or false, not '${text.slice(0, 80)}'`);
+  throw invalidRequest(`'${name}' must be true or false, not '${text.slice(0, 80)}'.`);
 }
 
-/** Throws `InvalidRequest`. What is JSON is parsed by who uses it. */
+/** Throws `InvalidRequest`. JSON parameters are parsed later, by the route. */
 function checkParameter({ schema, isJson }: Parameter, value: unknown, where: string): void {
   const mismatch = isJson === true ? undefined : mismatchOf(schema, value, where);
   if (mismatch !== undefined) throw invalidRequest(mismatch);
@@ -144,28 +144,28 @@ export function checkHeaders(headers: Readonly<Record<string, unknown>>, known: 
   }
 }
 
-/** Throws `InvalidRequest` when a body is not what its route asks for. */
+/** Throws `InvalidRequest` if the body does not match the schema. */
 export function checkBody(body: Readonly<Record<string, unknown>>, schema: Schema): void {
   const mismatch = mismatchOf(schema, body, 'the body');
   if (mismatch !== undefined) throw invalidRequest(mismatch);
 }
 
-/** What bodies under way may hold in memory, all together: 64 MiB. */
+/** The memory limit for all bodies being received. */
 const BODIES_BYTES_MAX = 64 * 2 ** 20;
 
-/** Reads bodies, within a common limit on the memory they take while they arrive. */
+/** Reads request bodies under a shared memory limit. */
 export class BodyReader {
   #bytes = 0;
 
-  /** What bodies under way hold in memory. */
+  /** The memory held by bodies being received. */
   get bytes(): number {
     return this.#bytes;
   }
 
   /**
-   * The body's JSON, an object. Throws `BodyNotJson` (content type), `InvalidJson`, `InvalidValue` (a number that a double does
-   * not keep), `InvalidRequest` (not an object), `BodyTooLarge`, and `Overloaded` when too many others are being read.
-   * `proceed`: tells a client that waits for it to send.
+   * Reads a body that is a JSON object. Throws `BodyNotJson` (wrong content type), `InvalidJson`, `InvalidValue` (a
+   * number that a double cannot hold), `InvalidRequest` (not an object), `BodyTooLarge`, or `Overloaded` (shared limit
+   * reached). `proceed` sends 100 Continue to a client that expects it.
    */
   async read(
     request: IncomingMessage,
@@ -174,16 +174,16 @@ export class BodyReader {
   ): Promise<Readonly<Record<string, unknown>>> {
     const type = request.headers['content-type'] ?? '';
     if (!/^application\/json\s*(;\s*charset\s*=\s*"?utf-8"?\s*)?$/i.test(type)) {
-      throw new HearsayError('BodyNotJson', 'send a body with the header content-type: application/json');
+      throw new HearsayError('BodyNotJson', 'Send the body with the header "content-type: application/json".');
     }
     const bytes = await this.#bytesOf(request, proceed, bytesMax);
     if (bytes.length > PLAIN_BYTES_MAX && mayHaveElements(bytes, ELEMENTS_MAX)) throw tooManyElements();
     const text = textOf(bytes);
     const json = parseBody(text);
     if (typeof json !== 'object' || json === null || Array.isArray(json)) {
-      throw invalidRequest('the body must be a JSON object, such as {"value": 1}');
+      throw invalidRequest('The body must be a JSON object, such as {"value": 1}.');
     }
-    // What a counter adds is never a bigint or text: it refuses such a number in words of its own.
+    // A counter amount cannot be a bigint or a string, so the usual advice would be wrong. The counter rejects it.
     if (!Object.hasOwn(json, 'amount')) checkNumbers(text);
     return json as Record<string, unknown>;
   }
@@ -199,7 +199,7 @@ export class BodyReader {
         this.#bytes += chunk.length;
         if (bytes > bytesMax) throw tooLarge(bytesMax);
         if (this.#bytes > BODIES_BYTES_MAX) {
-          throw new HearsayError('Overloaded', 'too many large bodies at once: try again later');
+          throw new HearsayError('Overloaded', 'Too many large request bodies are in progress. Try again later.');
         }
         chunks.push(chunk);
       }
@@ -213,17 +213,22 @@ export class BodyReader {
 const tooLarge = (bytesMax: number): HearsayError =>
   overLimit(
     'BodyTooLarge',
-    'a body in bytes',
+    'The body size in bytes',
     bytesMax,
-    bytesMax < BODY_BYTES_MAX ? 'this asks for less' : 'a value has at most 1 MiB',
+    bytesMax < BODY_BYTES_MAX ? 'this route accepts only small bodies' : 'a value can be at most 1 MiB',
   );
 
 const tooManyElements = (): HearsayError =>
-  overLimit('BodyTooLarge', 'the number of elements and fields in a body', ELEMENTS_MAX, 'a value has at most 1 MiB');
+  overLimit(
+    'BodyTooLarge',
+    'The number of elements and fields in the body',
+    ELEMENTS_MAX,
+    'a value can be at most 1 MiB',
+  );
 
 const [COMMA, BRACKET, BRACE] = Buffer.from(',[{') as unknown as readonly [number, number, number];
 
-/** Whether JSON may have more than so many: what stands in texts counts as well. */
+/** Returns true if the JSON may have more than `count` elements. Delimiters inside strings are counted too. */
 function mayHaveElements(json: Uint8Array, count: number): boolean {
   let left = count;
   for (const byte of json) if ((byte === COMMA || byte === BRACKET || byte === BRACE) && --left < 0) return true;
@@ -231,8 +236,8 @@ function mayHaveElements(json: Uint8Array, count: number): boolean {
 }
 
 /**
- * Lets the rest of a body come in and drops it, up to a limit; then the connection is closed. Not at once: what a client has not read of
- * its answer by then is lost to it.
+ * Reads and discards the rest of a body, up to a limit. Beyond the limit it closes the connection after a delay,
+ * because the client loses any part of the response that it has not read by then.
  */
 export function discard(request: IncomingMessage): void {
   let left = DISCARDED_BYTES_MAX;
@@ -262,4 +267,4 @@ function parseBody(text: string): unknown {
 }
 
 const notJson = (why: string, cause: unknown): HearsayError =>
-  new HearsayError('InvalidJson', `the body is not JSON: ${why}`, {}, cause);
+  new HearsayError('InvalidJson', `The body is not JSON: ${why}.`, {}, cause);

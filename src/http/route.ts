@@ -1,7 +1,7 @@
 /**
- * What a route is: one entry says what may be asked, who may ask, what is answered, and how. From the same entries come
- * the checks of every request (pipeline.ts) and the document at /v1/openapi.json (openapi.ts). To add routes, add a file to
- * routes/ that exports a list of them, and put it into routes.ts.
+ * The definition of a route: its inputs, required permission, response and handler. The same definition drives request
+ * validation (pipeline.ts) and /v1/openapi.json (openapi.ts). To add routes, export a list of them from a file in
+ * routes/ and add it to routes.ts.
  */
 import type { Invitations } from '../auth/invitation.ts';
 import type { TokenMode } from '../auth/token.ts';
@@ -12,38 +12,38 @@ import type { Schema } from './schema.ts';
 
 export interface Caller {
   readonly mode: TokenMode;
-  /** null: all keys. */
+  /** The key prefixes that the caller may access. Null means all keys. */
   readonly prefixes: readonly string[] | null;
-  /** null: came without one. */
+  /** Null if the request had no token. */
   readonly token: { readonly id: string; readonly expiresMs: number | null } | null;
 }
 
-/** Who may ask; each may what those before it may. `nobody`: anybody at all, at any time. */
+/** Permission levels. Each includes the earlier ones. `nobody` marks a public route that is always available. */
 export const NEEDS = ['nobody', 'read', 'write', 'admin'] as const;
 export type Needs = (typeof NEEDS)[number];
 
 export interface Route {
   readonly method: 'GET' | 'PUT' | 'POST' | 'DELETE';
-  /** Segments; the third one may be a name in braces. `{key}` is a key of the store; openapi.ts has the names. */
+  /** The third segment may be a parameter in braces, such as `{key}`. openapi.ts lists the parameter names. */
   readonly path: string;
-  /** One line, for the document. */
+  /** One line for the OpenAPI document. */
   readonly summary: string;
   readonly needs: Needs;
   readonly query?: Parameters;
-  /** Names in lower case. Checked like the query; others are passed over. */
+  /** Lower-case names. They are validated like the query, but unknown headers are ignored. */
   readonly headers?: Parameters;
-  /** A JSON object, checked. Absent: no body is read. */
+  /** The schema of the JSON body. If absent, no body is read. */
   readonly body?: Schema;
   readonly answer: AnswerShape;
-  /** Codes of errors that it can end in, beside those that every route can (`COMMON_CODES` in openapi.ts). */
+  /** The route's error codes, in addition to `COMMON_CODES` in openapi.ts. */
   readonly codes?: readonly string[];
-  /** What it throws becomes a problem. */
+  /** An error that it throws becomes a problem+json response. */
   readonly handle: (call: Call) => Answer | Promise<Answer>;
 }
 
 export type AnswerShape =
   | { readonly type: 'json'; readonly schema: Schema; readonly headers?: Parameters }
-  /** Server-sent events: what the data of each is, by name. */
+  /** Server-sent events, with the data schema for each event name. */
   | { readonly type: 'events'; readonly events: Readonly<Record<string, Schema>> }
   | { readonly type: 'bytes' | 'text'; readonly media: string; readonly description: string };
 
@@ -53,44 +53,48 @@ export const json = (schema: Schema, headers?: Parameters): AnswerShape => ({
   ...(headers && { headers }),
 });
 
-/** A request that was checked. */
+/** A validated request. */
 export interface Call {
   readonly store: ApiStore;
-  /** What the path leaves open: a key, or an id. */
+  /** The path parameter: a key or an id. */
   readonly part: string;
   readonly query: Query;
   readonly headers: Headers;
-  /** What this caller may see: the keys under its prefixes. That it may ask this route, with this key or prefix, is certain. */
+  /**
+   * The caller may see only keys under its prefixes. Its permission for this route, key or prefix is already checked.
+   */
   readonly caller: Caller;
-  /** The address that the request came from; empty within this process. */
+  /** The client's address. Empty for an in-process call. */
   readonly from: string;
-  /** For logs and spans: of this request, or handed in by who asks. */
+  /** For logs and spans. Supplied by the client or generated. */
   readonly requestId: string;
-  /** Whose part of which trace it is, as in the header of that name; undefined where nobody says. */
+  /** The trace context, in the format of the `traceparent` header. Undefined if there is none. */
   readonly traceparent: string | undefined;
-  /** `{}` where the route reads none. */
+  /** `{}` if the route takes no body. */
   readonly body: Body;
-  /** Aborted when the client is gone, and a moment after the node began to close. */
+  /** Aborted when the client disconnects, or shortly after the node starts closing. */
   readonly signal: () => AbortSignal;
-  /** Headers that the answer gets also when it is an error. Names in lower case; routes add theirs. */
+  /** Lower-case headers for any response, including errors. Routes may add to it. */
   readonly told: Record<string, string>;
   readonly context: Context;
 }
 
-/** As node:http has them. */
+/** Headers in the form that node:http uses. */
 export type Headers = Readonly<Record<string, string | readonly string[] | undefined>>;
 
 export type Body = Readonly<Record<string, unknown>>;
 
-/** What the node tells the API beside the store. */
+/** What the node provides to the API besides the store. */
 export interface Context {
-  /** Leaves the cluster; resolves to what ends the node, for when the answer is sent. Absent: `/v1/leave` is not there. */
+  /**
+   * Leaves the cluster. Resolves to a function that stops the node after the response. Undefined disables `/v1/leave`.
+   */
   readonly leave: Leave | undefined;
-  /** The text of `/metrics`. Absent: it is not there. */
+  /** Returns the text of `/metrics`. Undefined disables the route. */
   readonly metrics: (() => Promise<string>) | undefined;
-  /** To the web app that this node serves. Absent: there is none, or no key to make tokens with. */
+  /** Invitations to the node's web app. Undefined if there is no app or no cluster key. */
   readonly invitations: Invitations | undefined;
-  /** The node is closing, and takes no more requests than those that need nobody. */
+  /** Returns true if the node is closing and serves only public routes. */
   readonly isClosing: () => boolean;
 }
 
@@ -99,29 +103,29 @@ export type Leave = (options: {
   readonly signal: AbortSignal;
 }) => Promise<() => void>;
 
-/** `headers`: those of the answer beside its type and length. */
+/** `headers` are added to the response's content type and length. */
 export type Answer =
   | {
       readonly json: Json | object;
       readonly headers?: Readonly<Record<string, string>> | undefined;
-      /** Called once the answer is sent. */
+      /** Called after the response is sent. */
       readonly after?: () => void;
     }
-  /** Asked for the next only when the last was taken; returned from when the client is gone. */
+  /** Pulled one event at a time. The iterator is closed when the client disconnects. */
   | { readonly events: AsyncIterable<ServerEvent> }
   | { readonly bytes: AsyncIterable<Uint8Array>; readonly headers?: Readonly<Record<string, string>> | undefined }
   | { readonly text: string }
-  /** The same for all who ask: written out once, and sent to all of them from one buffer. */
+  /** A constant body, serialised once and sent to all clients from one buffer. */
   | { readonly shared: Uint8Array };
 
-/** An event that only says where to resume: its id. */
+/** An event that carries only an id to resume from. */
 export const POSITION = 'position';
 
 export interface ServerEvent {
   readonly event: string;
   readonly data: Json | object;
-  /** Equal for equal data: what many streams are told is written out once. */
+  /** Equal for equal data, so that an event sent to many streams is serialised once. */
   readonly state?: string | undefined;
-  /** Where to resume behind it. It may be left out where another follows at once. */
+  /** The position from which to resume after this event. It may be omitted if another event follows immediately. */
   readonly id?: string | undefined;
 }

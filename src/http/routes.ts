@@ -1,4 +1,4 @@
-/** The table of all routes, and how a request finds its own. */
+/** The route table, and route lookup. */
 import { HearsayError } from '../../crdts/error.ts';
 import { documentOf } from './openapi.ts';
 import type { Target } from './request.ts';
@@ -15,10 +15,10 @@ let document: Uint8Array | undefined;
 const DOCUMENT_ROUTE: Route = {
   method: 'GET',
   path: '/v1/openapi.json',
-  summary: 'This document',
+  summary: 'Get this OpenAPI document',
   needs: 'nobody',
   answer: json({ type: 'object' }),
-  // Strangers may ask for it as often as they like: it is a hundred kilobytes.
+  // Cached, because the route is public and the document is about 100 kB.
   handle: () => ({ shared: (document ??= Buffer.from(`${JSON.stringify(documentOf(ROUTES))}\n`)) }),
 };
 
@@ -39,25 +39,25 @@ interface Pattern {
 
 const PATTERNS: readonly Pattern[] = ROUTES.map((route) => ({ segments: route.path.slice(1).split('/'), route }));
 
-/** The other methods that a path has are for the header `allow`. */
+/** Carries the path's methods for the `allow` header. */
 export class MethodNotAllowed extends HearsayError {
   readonly allowed: readonly string[];
 
   constructor(allowed: readonly string[]) {
-    super('MethodNotAllowed', `this route knows the methods ${allowed.join(', ')}`);
+    super('MethodNotAllowed', `Method not allowed. This route accepts ${allowed.join(', ')}.`);
     this.allowed = allowed;
   }
 }
 
-/** `part`: what the path leaves open. Throws `RouteUnknown`, `MethodNotAllowed`. */
+/** Returns the route and its path parameter, `part`. Throws `RouteUnknown`, `MethodNotAllowed`. */
 export function findRoute(method: string, { segments }: Target): { route: Route; part: string } {
   const here = PATTERNS.filter((pattern) => isMatch(pattern, segments)).map(({ route }) => route);
   if (here.length === 0) {
     const isSlash = segments[0] === 'v1' && segments[1] === 'keys' && segments.length > 3;
-    const hint = isSlash ? 'a / in a key is written %2F' : '/v1/openapi.json lists the routes; try /v1/status';
-    throw new HearsayError('RouteUnknown', `there is nothing at this path: ${hint}`);
+    const hint = isSlash ? 'Write a / in a key as %2F.' : 'See /v1/openapi.json for all routes, or try /v1/status.';
+    throw new HearsayError('RouteUnknown', `No route matches this path. ${hint}`);
   }
-  // HEAD is GET without the body, which node:http leaves away by itself; of a stream nothing would be left.
+  // HEAD runs the GET route, and node:http omits the body. That would be useless for a stream.
   const isMet = (each: Route): boolean =>
     each.method === method ||
     (method === 'HEAD' && each.method === 'GET' && (each.answer.type === 'json' || each.answer.type === 'text'));
@@ -67,7 +67,7 @@ export function findRoute(method: string, { segments }: Target): { route: Route;
   return { route, part: route.path.endsWith('/{key}') ? keyOf(part) : part };
 }
 
-/** Whether a path is the API's, also where there is no route: what comes later has its place below /v1. */
+/** Returns true if the path belongs to the API. All of /v1 is reserved for future routes. */
 export const isOfApi = (segments: readonly string[]): boolean =>
   segments[0] === 'v1' || PATTERNS.some((pattern) => isMatch(pattern, segments));
 
@@ -77,7 +77,7 @@ function isMatch({ segments: pattern }: Pattern, segments: readonly string[]): b
 }
 
 /**
- * The key that a segment of the path stands for. A leading `~` is dropped: it makes room for the keys that no URL can
- * hold as a segment, the empty one (`~`) and `.` and `..` (`~.`, `~..`), which clients resolve away. `~a` is `~~a`.
+ * Returns the key for a path segment. A leading `~` is dropped. This escapes the keys that cannot be a URL segment: the
+ * empty key (`~`), and `.` and `..` (`~.`, `~..`), which clients normalise away. The key `~a` is written `~~a`.
  */
 const keyOf = (segment: string): string => (segment.startsWith('~') ? segment.slice(1) : segment);

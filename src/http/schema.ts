@@ -1,17 +1,17 @@
 /**
- * Shapes of JSON as plain data, in JSON Schema's words (2020-12), as far as this API uses them. One schema of a route is
- * both what its requests are checked by and what /v1/openapi.json tells of it, so the two cannot differ.
+ * The subset of JSON Schema (2020-12) that this API uses. A route's schema both validates its requests and appears in
+ * /v1/openapi.json, so the two cannot differ.
  *
- *     object({ name: TEXT, 'expiresMs?': NUMBER })     a field whose name ends in `?` may be missing
+ *     object({ name: TEXT, 'expiresMs?': NUMBER })     a field whose name ends in `?` is optional
  *
- * What is asked is checked to the letter, unknown fields included: a typo is an error and not a default. What is answered
- * may get more fields in a later version, and is not checked here but by the tests.
+ * Requests are validated strictly: an unknown field is an error, so a typo cannot silently select a default. Responses
+ * may gain fields in later versions, and only the tests validate them.
  */
 
 export type SchemaType = 'string' | 'number' | 'integer' | 'boolean' | 'null' | 'array' | 'object';
 
 export interface Schema {
-  /** Named ones stand once in the document, under this name, and are referred to. */
+  /** A schema with a title is defined once in the OpenAPI document and referenced by that name. */
   readonly title?: string;
   readonly description?: string;
   readonly type?: SchemaType | readonly SchemaType[];
@@ -28,9 +28,9 @@ export interface Schema {
   readonly maxItems?: number;
   readonly properties?: Readonly<Record<string, Schema>>;
   readonly required?: readonly string[];
-  /** Of what is not among `properties`; absent: anything. */
+  /** The schema of fields that are not in `properties`. If absent, they may have any value. */
   readonly additionalProperties?: Schema;
-  /** Of answers only. */
+  /** For responses only. */
   readonly anyOf?: readonly Schema[];
 }
 
@@ -39,7 +39,7 @@ export const NUMBER: Schema = { type: 'number' };
 export const COUNT: Schema = { type: 'integer', minimum: 0 };
 export const BOOLEAN: Schema = { type: 'boolean' };
 
-/** 32 hexadecimal digits: a node, or a cluster. */
+/** A node or cluster id: 32 hexadecimal digits. */
 export const ID: Schema = { type: 'string', pattern: '^[0-9a-f]{32}$' };
 
 export const integer = (minimum: number, maximum: number): Schema => ({ type: 'integer', minimum, maximum });
@@ -54,7 +54,7 @@ export const list = (items: Schema, limits: Pick<Schema, 'minItems' | 'maxItems'
 
 export const orNull = (schema: Schema): Schema => ({ anyOf: [schema, { type: 'null' }] });
 
-/** Any field names, values of one kind. */
+/** An object with arbitrary field names and values of one schema. */
 export const table = (values: Schema): Schema => ({ type: 'object', additionalProperties: values });
 
 export function object(
@@ -68,8 +68,8 @@ export function object(
 }
 
 /**
- * What is wrong with a value that was asked, for people, with `where` as its name; undefined when nothing is. Numbers in
- * a query are to be converted before. An object without `properties` may have any.
+ * Validates a value. Returns a description of the mismatch that calls the value `where`, or undefined if it is valid.
+ * The caller must convert query numbers first. An object schema without `properties` accepts any fields.
  */
 export function mismatchOf(schema: Schema, value: unknown, where: string): string | undefined {
   const {
@@ -116,7 +116,7 @@ function mismatchOfFields({ properties, required = [] }: Schema, value: object, 
   }
   for (const [name, field] of Object.entries(value)) {
     if (!Object.hasOwn(properties, name)) {
-      return `unknown field '${name.slice(0, 80)}' in ${where}; known here: ${Object.keys(properties).join(', ') || 'none'}`;
+      return `unknown field '${name.slice(0, 80)}' in ${where}. Allowed fields: ${Object.keys(properties).join(', ') || 'none'}`;
     }
     const mismatch = mismatchOf(properties[name] ?? {}, field, `'${name}' in ${where}`);
     if (mismatch !== undefined) return mismatch;
@@ -146,7 +146,7 @@ const TYPE_WORDS: Readonly<Record<SchemaType, string>> = {
   object: 'an object',
 };
 
-/** What a schema asks for, in words. */
+/** Describes in words what a schema accepts. */
 function expected({
   type,
   enum: choices,
@@ -158,12 +158,12 @@ function expected({
   description,
 }: Schema): string {
   if (choices !== undefined) return `one of ${choices.join(', ')}`;
-  if (pattern !== undefined) return description ?? `text like ${pattern}`;
+  if (pattern !== undefined) return description ?? `text that matches ${pattern}`;
   if (maxLength !== undefined) return `text of ${minLength ?? 0} to ${maxLength} characters`;
   const types = type === undefined ? [] : typeof type === 'string' ? [type] : type;
   const words = types.map((each) => TYPE_WORDS[each]).join(' or ') || 'any JSON';
   if (minimum === undefined) return words;
-  return maximum === undefined ? `${words} from ${minimum}` : `${words} from ${minimum} to ${maximum}`;
+  return maximum === undefined ? `${words} of at least ${minimum}` : `${words} from ${minimum} to ${maximum}`;
 }
 
 function shown(value: unknown): string {
@@ -171,7 +171,7 @@ function shown(value: unknown): string {
   return text.length > 82 ? `${text.slice(0, 80)}…` : text;
 }
 
-/** Those of the routes, which are constants: some dozen. */
+/** Compiled patterns. The routes have only about a dozen, all constant. */
 const REGEXES = new Map<string, RegExp>();
 
 function regexOf(pattern: string): RegExp {

@@ -1,8 +1,8 @@
 /**
- * Sends replies over connections of HTTP.
+ * Sends replies over HTTP connections.
  *
- * Always true: what clients have not read yet is counted (`Slots.unreadBytes`), unless it is held anyway; an answer that breaks off
- * ends in a closed connection, never in a shorter answer.
+ * Invariants: bytes that clients have not read are counted in `Slots.unreadBytes`, unless they stay in memory anyway. A
+ * response that fails midway closes the connection, so it never looks complete.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { ended, streamBytes, streamEvents } from './events.ts';
@@ -10,7 +10,7 @@ import { jsonText, type Reply, refusalOf } from './reply.ts';
 import { discard } from './request.ts';
 import type { Slot, Slots } from './slots.ts';
 
-/** Resolves once the client's machine has it all, or the client is gone. */
+/** Resolves when the response has been sent in full or the client has disconnected. */
 export async function send(
   response: ServerResponse,
   { status, headers, answer }: Reply,
@@ -19,14 +19,14 @@ export async function send(
 ): Promise<void> {
   if ('events' in answer) return streamEvents(answer.events, response, headers, slot.controller);
   if ('bytes' in answer) return streamBytes(answer.bytes, response, headers, slot.controller);
-  // Who does not read it holds nothing that is not held anyway.
+  // Not counted: the shared buffer stays in memory whether or not the client reads it.
   if ('shared' in answer) return sendWhole(response, status, headers, answer.shared);
   const bytes = Buffer.from('text' in answer ? answer.text : jsonText(answer.json));
   await sendCounted(response, status, headers, bytes, slots);
   if ('json' in answer) answer.after?.();
 }
 
-/** `told`: headers that the answer gets beside those of the error. */
+/** Sends an error response. `told` has extra response headers. */
 export async function refuse(
   request: IncomingMessage,
   response: ServerResponse,
@@ -34,13 +34,13 @@ export async function refuse(
   told: Reply['headers'],
   slots: Slots,
 ): Promise<void> {
-  // Begun already: all that is left to say is that the answer is not whole.
+  // The response has started. Closing the connection is the only way to signal the failure.
   if (response.headersSent || response.destroyed) {
     response.destroy();
     return;
   }
-  // Its body is not wanted any more; but who is still sending it should get to read why. Who waits to be told that it
-  // may, will not send it: then what comes next on this connection cannot be known.
+  // The body is not needed, but a client that is still sending it should be able to read the error. A client that waits
+  // for 100 Continue may never send the body, so its connection cannot be reused.
   if (request.headers.expect !== undefined) response.shouldKeepAlive = false;
   else if (!request.complete) outlast(request, response);
   if (!request.complete) discard(request);
@@ -50,8 +50,9 @@ export async function refuse(
 }
 
 /**
- * The connection stays open behind the answer until the body has ended, or `discard` has had enough of it. Where the client has asked for
- * `connection: close`, Node would close it at once; and what comes in on a closed connection takes from the client an answer that it has not read.
+ * Keeps the connection open after the response until the body ends or `discard` reaches its limit. With `connection:
+ * close`, Node would close it at once. More data arriving then resets the connection, and the client loses the unread
+ * response.
  */
 function outlast(request: IncomingMessage, response: ServerResponse): void {
   if (response.shouldKeepAlive) return;

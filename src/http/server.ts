@@ -1,7 +1,7 @@
 /**
- * The one HTTP server of a node: the API's requests, and the upgrade to WebSockets that whoever mounts it adds. Here are
- * its time-outs and its end. A server without them can be held by clients that send a byte a minute, and cannot be closed
- * while one keeps its connection.
+ * A node's HTTP server, with its timeouts and shutdown. It serves the API, and the caller adds WebSocket upgrades.
+ * Without the timeouts, clients that send a byte a minute could exhaust the server, and one open connection could block
+ * shutdown.
  */
 import { createServer, type IncomingMessage, type Server } from 'node:http';
 import { createServer as createTlsServer } from 'node:https';
@@ -14,25 +14,25 @@ import { problemOf } from './problem.ts';
 import { LINGER_MS } from './request.ts';
 
 const LIMITS = {
-  /** ms for a request's headers, and for all of it with its body. */
+  /** Timeouts in ms for the headers and for the whole request. */
   headersTimeout: 10_000,
   requestTimeout: 30_000,
-  /** ms between two looks at who has used up the above. */
+  /** How often the timeouts above are checked, in ms. */
   connectionsCheckingInterval: 5_000,
-  /** ms that a connection without a request stays open. */
+  /** How long an idle connection stays open, in ms. */
   keepAliveTimeout: 10_000,
-  /** Room for a `since` of some 3,000 actors in the URL; Node's default is 16 KiB. */
+  /** Fits a `since` of about 3,000 actors in the URL. Node's default is 16 KiB. */
   maxHeaderSize: 64 * 1024,
-  /** A request without a Host is refused by the API, with a code. */
+  /** The API rejects a request without a Host itself, with an error code. */
   requireHostHeader: false,
 };
 
-/** Connections, of peers and of clients. Each idle one costs about 10 kB here, and a file descriptor. */
+/** The limit on peer and client connections. An idle one costs about 10 kB and a file descriptor. */
 const CONNECTIONS_MAX = 12_288;
 
 /**
- * Connections that have asked for nothing yet. Beyond it the one that has been silent for longest is closed: so whoever
- * opens connections only to hold them takes none from those who come to ask. They end by `headersTimeout` in any case.
+ * The limit on connections that have not sent a request yet. Above it, the oldest is closed, so idle connections cannot
+ * lock out real clients. `headersTimeout` closes them in any case.
  */
 const SILENT_MAX = 10_240;
 
@@ -41,16 +41,18 @@ export interface Listening {
   readonly port: number;
 }
 
-/** ms for the handshake of TLS, before there is a request that other limits could apply to. TLS 1.2 takes two round trips, of up to 5 s. */
+/**
+ * The TLS handshake timeout. The request timeouts do not apply yet. TLS 1.2 takes two round trips of up to 5 s each.
+ */
 const TLS_HANDSHAKE_MS = 20_000;
 
-/** A server with the API mounted, not listening yet; with a certificate it speaks https and nothing else. */
+/** Creates a server with the API mounted. It is not listening yet. With a certificate, it serves only HTTPS. */
 export function createHttpServer(api: Api, certificate?: Certificate, silentMax = SILENT_MAX): Server {
   const server = certificate === undefined ? createServer(LIMITS, api.handle) : tlsServer(api, certificate);
   server.maxConnections = CONNECTIONS_MAX;
   limitSilent(server, certificate === undefined ? 'connection' : 'secureConnection', silentMax);
   server.on('clientError', refuseMalformed);
-  // Who asks before it sends a body is told to go on once the body is wanted.
+  // Send 100 Continue only when the route actually reads the body.
   server.on('checkContinue', api.handle);
   return server;
 }
@@ -74,14 +76,14 @@ function limitSilent(server: Server, opened: 'connection' | 'secureConnection', 
   for (const event of ['request', 'checkContinue', 'upgrade']) server.prependListener(event, asked);
 }
 
-/** What the HTTP parser itself refuses: no request comes of it, but the client still gets its code. */
+/** Sends an error response with a code when the HTTP parser rejects a request. */
 function refuseMalformed(error: NodeJS.ErrnoException, socket: Duplex): void {
   if (error.code === 'ECONNRESET' || !socket.writable) {
     socket.destroy();
     return;
   }
   const code = CLIENT_ERRORS[error.code ?? ''] ?? 'InvalidRequest';
-  const problem = problemOf(new HearsayError(code, `the request could not be read: ${error.message}`));
+  const problem = problemOf(new HearsayError(code, `Could not read the request: ${error.message}.`));
   const body = `${JSON.stringify(problem)}\n`;
   const head = [
     `HTTP/1.1 ${problem.status} ${problem.title}`,
@@ -93,8 +95,8 @@ function refuseMalformed(error: NodeJS.ErrnoException, socket: Duplex): void {
 }
 
 /**
- * Says the last on a connection that HTTP, and with it all time-outs, has let go of. It ends, also where the client leaves its own side
- * open: a socket may be half-open for ever.
+ * Writes the last bytes to a socket that node:http and its timeouts have released, and closes it. The socket is
+ * destroyed after a delay, because the client could keep it half-open for ever.
  */
 export function endSocket(socket: Duplex, text?: string): void {
   const lingering = setTimeout(() => socket.destroy(), LINGER_MS).unref();
@@ -103,10 +105,10 @@ export function endSocket(socket: Duplex, text?: string): void {
 }
 
 /**
- * Answers a request that asks for an upgrade nobody here speaks, as if it had not asked. With an 'upgrade' listener Node
- * hands it all of them over, also those of clients that would like HTTP/2 (`Upgrade: h2c`: Java's HttpClient, `curl
- * --http2`) and are content without. The parser has let go of the connection, and of the body: so the server gets the connection anew, with the
- * request as it would have been. `head`: what came behind it.
+ * Serves a request that asks for an unsupported upgrade as an ordinary request. Node passes every upgrade to the
+ * 'upgrade' listener, including optional HTTP/2 upgrades (`Upgrade: h2c` from Java's HttpClient or `curl --http2`). The
+ * parser has released the connection and the body by then, so this gives the connection back to the server and replays
+ * the request without the upgrade headers. `head` holds the bytes that followed the headers.
  */
 export function answerWithoutUpgrade(server: Server, request: IncomingMessage, socket: Duplex, head: Buffer): void {
   const { method, url, httpVersion, rawHeaders } = request;
@@ -126,8 +128,8 @@ const CLIENT_ERRORS: Readonly<Record<string, string>> = {
 };
 
 /**
- * Listens, on any free port for port 0, and resolves to where. Throws `PortInUse`, `PortForbidden` and
- * `AddressUnavailable`; the server may be tried again elsewhere then.
+ * Starts listening and resolves to the bound address. Port 0 picks a free port. Throws `PortInUse`, `PortForbidden` or
+ * `AddressUnavailable`; the caller may then retry with another address.
  */
 export function listen(server: Server, { host, port }: Listening): Promise<Listening> {
   return new Promise((resolve, reject) => {
@@ -135,7 +137,7 @@ export function listen(server: Server, { host, port }: Listening): Promise<Liste
     server.once('error', refuse);
     server.listen({ host, port }, () => {
       server.off('error', refuse);
-      // What may still come is of single connections (too many open files): accepting goes on afterwards.
+      // Later errors affect single connections (too many open files), and the server keeps accepting.
       server.on('error', () => {});
       const address = server.address();
       resolve({ host, port: typeof address === 'object' && address !== null ? address.port : port });
@@ -147,25 +149,30 @@ function listenError(error: NodeJS.ErrnoException, host: string, port: number): 
   const facts = { host, port };
   switch (error.code) {
     case 'EADDRINUSE':
-      return new HearsayError('PortInUse', `port ${port} on ${host} is taken by another program`, facts, error);
+      return new HearsayError('PortInUse', `Port ${port} on ${host} is in use by another program.`, facts, error);
     case 'EACCES':
-      return new HearsayError('PortForbidden', `this user may not listen on port ${port} of ${host}`, facts, error);
+      return new HearsayError(
+        'PortForbidden',
+        `This user has no permission to listen on port ${port} of ${host}.`,
+        facts,
+        error,
+      );
     case 'EADDRNOTAVAIL':
     case 'ENOTFOUND':
     case 'EAI_AGAIN':
     case 'EINVAL':
-      return new HearsayError('AddressUnavailable', `${host} is no address of this machine`, facts, error);
+      return new HearsayError('AddressUnavailable', `${host} is not an address of this machine.`, facts, error);
     default:
       return error;
   }
 }
 
-/** How long requests under way may take to finish when the server closes. */
+/** How long requests in progress may take to finish when the server closes. */
 const GRACE_MS = 2_000;
 
 /**
- * Stops listening at once, lets requests under way finish for `graceMs`, then ends every HTTP connection. WebSockets are
- * their owner's to close; this does not wait for them. Idempotent.
+ * Stops listening, gives requests in progress `graceMs` to finish, then closes every HTTP connection. It does not close
+ * or wait for WebSockets, which their owner must close. Idempotent.
  */
 export async function closeHttpServer(server: Server, api: Api, graceMs = GRACE_MS): Promise<void> {
   server.close();

@@ -1,24 +1,24 @@
 /**
- * How much is under way at once: requests, streams, and answers that nobody has read yet. Each client that comes with a
- * token has a share, so that one cannot take all there is; those on this machine share what there is in all.
+ * Limits concurrent requests, streams and unread response bytes. Each token gets a share, so that one client cannot use
+ * all capacity. Local clients without a token are subject only to the overall limits.
  */
 import type { Caller } from './route.ts';
 import { HearsayError } from '../../crdts/error.ts';
 
-/** Requests under way, streams apart. More get `Overloaded`; each costs a few kilobytes beside its body and answer. */
+/** The limit on concurrent requests, excluding streams. Each costs a few kB plus its body and response. */
 const REQUESTS_MAX = 1_024;
-/** Streams of events or bytes. Each costs its share of the store's feed, and about 20 kB. */
+/** The limit on event and byte streams. Each costs about 20 kB plus its share of the store's change feed. */
 const STREAMS_MAX = 2_048;
-/** Of one token, a quarter. */
+/** One token may use a quarter of each limit. */
 const SHARE = 4;
-/** Answers that clients have not read yet, all together, in bytes. More than a few slow readers of large answers. */
+/** The limit on response bytes that clients have not read. It allows several slow readers of large responses. */
 const UNREAD_BYTES_MAX = 64 * 2 ** 20;
 
 export type Kind = 'request' | 'stream';
 
 const MOST: Readonly<Record<Kind, number>> = { request: REQUESTS_MAX, stream: STREAMS_MAX };
 
-/** One request that was let in. */
+/** One admitted request. */
 export class Slot {
   readonly kind: Kind;
   readonly caller: Caller;
@@ -31,7 +31,7 @@ export class Slot {
     this.caller = caller;
   }
 
-  /** Made when somebody asks for it: most requests wait for nothing. */
+  /** Created lazily, because most requests never wait. */
   get controller(): AbortController {
     if (this.#controller === undefined) {
       this.#controller = new AbortController();
@@ -40,7 +40,7 @@ export class Slot {
     return this.#controller;
   }
 
-  /** Idempotent; the first reason stands. */
+  /** Idempotent. The first reason is kept. */
   abort(reason?: unknown): void {
     if (this.#isAborted) return;
     this.#isAborted = true;
@@ -54,7 +54,7 @@ export class Slots {
   readonly #counts = new Map<string, number>();
   unreadBytes = 0;
 
-  /** To be given back (`end`). Throws `Overloaded`. */
+  /** The caller must release the slot with `end`. Throws `Overloaded`. */
   take(kind: Kind, caller: Caller): Slot {
     const isFull = this.count(kind) >= MOST[kind] || this.count(kind, caller) >= MOST[kind] / SHARE;
     if (isFull || this.unreadBytes > UNREAD_BYTES_MAX) throw overloaded(`${kind}s`);
@@ -73,7 +73,7 @@ export class Slots {
     return this.#open;
   }
 
-  /** Of all callers, or of one that has a token; of others 0. */
+  /** Counts all slots of a kind, or those of one caller. Returns 0 for a caller without a token. */
   count(kind: Kind, caller?: Caller): number {
     if (caller !== undefined && caller.token === null) return 0;
     return this.#counts.get(nameOf(kind, caller)) ?? 0;
@@ -91,4 +91,4 @@ export class Slots {
 const nameOf = (kind: Kind, caller?: Caller): string => (caller?.token ? `${kind} ${caller.token.id}` : kind);
 
 const overloaded = (what: string): HearsayError =>
-  new HearsayError('Overloaded', `too many ${what} at once: try again a little later`);
+  new HearsayError('Overloaded', `Too many concurrent ${what}. Try again shortly.`);

@@ -1,13 +1,13 @@
 /**
- * Watching over a WebSocket, for whoever has no event streams or may not hold a connection of HTTP open: an upgrade of
- * `GET /v1/watch`, with the same query, rights and limits (pipeline.ts), and the same events.
+ * Watches over a WebSocket, for clients that cannot use event streams or hold an HTTP response open. It is an upgrade
+ * of `GET /v1/watch`, with the same query, permissions, limits (pipeline.ts) and events.
  *
  *     client ─▶ sub-protocols: hearsay.watch.1, hearsay.bearer.ht1_…       a page cannot send headers, so the token is here
- *     node   ─▶ {"event":"change","data":{"key":"greeting",…},"id":"3q2-7w"}      id: as in events.ts, not with every one
- *              {"event":"heartbeat","data":{}}                             after 15 s: a page sees no pings
+ *     node   ─▶ {"event":"change","data":{"key":"greeting",…},"id":"3q2-7w"}      as in events.ts, some omit the id
+ *               {"event":"heartbeat","data":{}}                            every 15 s, because a page cannot see pings
  *
- * What is refused is answered as a request is, with a problem. A client says nothing after the upgrade; one that does is
- * closed. A slow reader is told the newest states, as over an event stream, and dropped when it takes nothing for a minute.
+ * A rejected upgrade gets the usual problem+json response. A client that sends a message is disconnected. As with an
+ * event stream, a slow reader receives only the latest states and is disconnected if it reads nothing for a minute.
  */
 import type { IncomingMessage } from 'node:http';
 import { STATUS_CODES } from 'node:http';
@@ -25,40 +25,40 @@ const PATH = '/v1/watch';
 export const SUBPROTOCOL = 'hearsay.watch.1';
 const BEARER = 'hearsay.bearer.';
 
-/** Bytes that may wait for a client before its next event does. */
+/** Backpressure starts when more than this many bytes are buffered for a client. */
 const UNSENT_BYTES = 64 * 1024;
 
-/** `closeTimeout` is newer than the types of ws. */
+/** The type declarations of ws do not have `closeTimeout` yet. */
 const OPTIONS = {
   noServer: true,
   clientTracking: false,
   perMessageDeflate: false,
-  // Nothing is expected of a client.
+  // Clients are not expected to send anything.
   maxPayload: 1_024,
   closeTimeout: 1_000,
   handleProtocols: () => SUBPROTOCOL,
 };
 
-/** For a server's upgrades. Returns whether this one is for it, and then sees to its end. */
+/** An upgrade handler. Returns true if it takes the request, and is then responsible for closing the socket. */
 export type Upgrade = (request: IncomingMessage, socket: Duplex, head: Buffer) => boolean;
 
 export function watchSockets(api: Pick<Api, 'askFor'>): Upgrade {
   const server = new WebSocketServer(OPTIONS);
-  // Of a handshake that is none: ws would answer by itself otherwise.
+  // Without this listener, ws sends its own response to an invalid handshake.
   server.on('wsClientError', (error, socket) => refuse(socket, refusalOf(invalidRequest(error.message))));
 
   async function serve(request: IncomingMessage, socket: Duplex, head: Buffer): Promise<void> {
     const gone = new AbortController();
-    const leave = (): void => gone.abort(new HearsayError('Closing', 'the client is gone'));
+    const leave = (): void => gone.abort(new HearsayError('Closing', 'The client disconnected.'));
     socket.once('close', leave);
     const offered = protocolsOf(request);
     const bearer = offered.find((each) => each.startsWith(BEARER))?.slice(BEARER.length);
     const reply = offered.includes(SUBPROTOCOL)
       ? await api.askFor({ request, bearer, signal: gone.signal })
-      : refusalOf(invalidRequest(`the sub-protocol spoken here is ${SUBPROTOCOL}`));
+      : refusalOf(invalidRequest(`The WebSocket must offer the sub-protocol ${SUBPROTOCOL}.`));
     if (!('events' in reply.answer)) return refuse(socket, reply);
     const { events } = reply.answer;
-    // Where the socket has closed meanwhile nobody is called back, and the events have ended with `gone`.
+    // If the socket has closed meanwhile, the callback never runs, and `gone` has already ended the events.
     server.handleUpgrade(request, socket, head, (webSocket) => {
       stream(events, webSocket, gone).catch(() => webSocket.terminate());
     });
@@ -75,7 +75,7 @@ export function watchSockets(api: Pick<Api, 'askFor'>): Upgrade {
 const protocolsOf = ({ headers }: IncomingMessage): string[] =>
   (headers['sec-websocket-protocol'] ?? '').split(',').map((each) => each.trim());
 
-/** An answer of HTTP on a connection that HTTP has let go of; it is closed. */
+/** Writes an HTTP response to a socket that node:http has released, and closes it. */
 function refuse(socket: Duplex, { status, headers, answer }: Reply): void {
   const body = jsonText('json' in answer ? answer.json : null);
   const lines = Object.entries({ ...headers, 'content-length': Buffer.byteLength(body), connection: 'close' });
@@ -85,7 +85,7 @@ function refuse(socket: Duplex, { status, headers, answer }: Reply): void {
 
 async function stream(events: AsyncIterable<ServerEvent>, webSocket: WebSocket, gone: AbortController): Promise<void> {
   webSocket.on('error', () => {});
-  webSocket.on('message', () => webSocket.close(1008, 'nothing is read here'));
+  webSocket.on('message', () => webSocket.close(1008, 'This WebSocket does not accept messages.'));
   webSocket.once('close', () => gone.abort());
   const heartbeat = setInterval(() => {
     if (webSocket.bufferedAmount === 0) webSocket.send('{"event":"heartbeat","data":{}}', () => {});
@@ -101,7 +101,7 @@ async function stream(events: AsyncIterable<ServerEvent>, webSocket: WebSocket, 
 const textOf = ({ event, data, id }: ServerEvent, hasId: boolean): string =>
   JSON.stringify({ event, data, ...(hasId && id !== undefined && { id }) });
 
-/** False: the client, or its patience, is gone. */
+/** Returns false if the client has disconnected or stalled. */
 function send(webSocket: WebSocket, text: string, gone: AbortSignal): boolean | Promise<boolean> {
   if (webSocket.readyState !== webSocket.OPEN) return false;
   if (webSocket.bufferedAmount <= UNSENT_BYTES) {

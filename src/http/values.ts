@@ -1,6 +1,6 @@
 /**
- * Reading and writing what lives at one place, each type in its own way: what stands between a route and the handles.
- * What holds many records is read by src/inspect/listing.ts.
+ * Translates requests into reads and writes on the handle for each type. Containers with many records are read by
+ * src/inspect/listing.ts.
  */
 import { HearsayError } from '../../crdts/error.ts';
 import type { BiasOption, List, Place, SetHandle, TtlOption } from '../../crdts/handles.ts';
@@ -15,35 +15,38 @@ import { integer, NUMBER, object, oneOf, type Schema } from './schema.ts';
 
 export const TYPES = Object.keys(TYPE_BYTES) as readonly TypeName[];
 
-/** A value in JSON, as json.ts writes it. */
+/** A value in the JSON encoding of json.ts. */
 export const VALUE: Schema = {
   title: 'Value',
   description:
-    'Any JSON. What JSON cannot say is an object with one tag: {"$bigint": "12"}, {"$date": "…Z"}, {"$bytes": "base64"}, ' +
-    '{"$number": "NaN"}; a key of your own that begins with $ has one $ more.',
+    'Any JSON. Values that JSON lacks are objects with one tag: {"$bigint": "12"}, {"$date": "…Z"}, {"$bytes": "base64"}, ' +
+    '{"$number": "NaN"}. Escape your own keys that begin with $ by adding another $.',
 };
 
 export const TYPE: Schema = { ...oneOf(...TYPES), title: 'Type' };
 
 export const ASKED_TYPE: Schema = { ...oneOf(...TYPES, 'list', 'document'), title: 'AskedType' };
 
-const TTL: Schema = { ...NUMBER, description: 'Time to live in milliseconds, more than 0; default: for ever.' };
+const TTL: Schema = { ...NUMBER, description: 'Time to live in milliseconds, greater than 0. Default: no expiry.' };
 
-/** What `put` takes. */
+/** The body for `put`. */
 export const PUT_BODY = object({ value: VALUE, 'ttlMs?': TTL });
 
-const INDEX: Schema = { type: 'integer', description: 'Of an item of a list; from the end where it is less than 0.' };
+const INDEX: Schema = {
+  type: 'integer',
+  description: 'The index of a list item. A negative index counts from the end.',
+};
 
-/** What `operate` takes: `amount` for counters, `index`, `to` and `count` for lists. */
+/** The body for `operate`. `amount` is for counters; `index`, `to` and `count` are for lists. */
 export const OPERATION_BODY = object(
   {
     op: oneOf('add', 'remove', 'insert', 'move'),
-    'amount?': { ...NUMBER, description: 'Whole; default 1; less than 0 subtracts.' },
+    'amount?': { ...NUMBER, description: 'The integer to add. A negative amount subtracts. Default: 1.' },
     'value?': VALUE,
     'ttlMs?': TTL,
     'index?': INDEX,
-    'to?': { ...INDEX, description: 'Where the item is to be then.' },
-    'count?': { ...integer(1, 10_000), description: 'So many items; default 1.' },
+    'to?': { ...INDEX, description: 'The index of the item after the move.' },
+    'count?': { ...integer(1, 10_000), description: 'How many items to remove. Default: 1.' },
   },
   {
     examples: [
@@ -57,7 +60,7 @@ export const OPERATION_BODY = object(
   },
 );
 
-/** Where something lives: a key, and the fields on the way through maps. */
+/** The location of a value: a key and a path through nested maps. */
 export interface Address {
   readonly key: string;
   readonly fields: readonly string[];
@@ -69,7 +72,10 @@ export function placeAt(places: ApiPlaces, { key, fields }: Address): Place<Writ
   return place;
 }
 
-/** The value of a type that is one record, in JSON. Undefined only for a register that is not there: others begin as 0, false. */
+/**
+ * Reads a single-record type as JSON. Returns undefined for a missing register. Counters and flags start as 0 and
+ * false.
+ */
 export function readOne(place: Place<Writes>, type: Exclude<TypeName, ContainerType>): Json | undefined {
   switch (type) {
     case 'register': {
@@ -84,7 +90,7 @@ export function readOne(place: Place<Writes>, type: Exclude<TypeName, ContainerT
   }
 }
 
-/** Every concurrent value of a register, the winner first, where there is more than one. */
+/** Returns all concurrent values of a register, winner first, or undefined if there is no conflict. */
 export function conflictsOf(place: Place<Writes>): Json[] | undefined {
   const values = place.register().conflicts();
   return values.length > 1 ? values.map(toJson) : undefined;
@@ -100,28 +106,33 @@ export const isContainer = (type: TypeName): type is ContainerType => type === '
 
 export const setOf = (place: Place<Writes>, type: SetType): SetHandle<Writes> => place.set(bias(type));
 
-/** Whether an element is in the set. Throws `InvalidRequest` for a type without elements, and for text that is not JSON. */
+/** Tests whether the set contains an element. Throws `InvalidRequest` if the type is not a set, and as `elementOf`. */
 export function hasElement(
   place: Place<Writes>,
   type: AskedType | undefined,
   text: string,
 ): { element: Json; value: boolean } {
-  if (!isSet(type)) throw invalidRequest("'element' goes with type=set or set-remove-wins");
+  if (!isSet(type)) throw invalidRequest("'element' needs type=set or set-remove-wins.");
   const element = elementOf('element', text);
   return { element: toJson(element), value: setOf(place, type).has(element) };
 }
 
-/** An element as the query parameter `name` has it, in JSON. Throws `InvalidJson`, `InvalidValue`. */
+/** Parses an element from the query parameter `name`. Throws `InvalidJson`, `InvalidValue`. */
 export function elementOf(name: string, text: string): Value {
   try {
     return fromJson(parseJson(text));
   } catch (error) {
     if (error instanceof HearsayError) throw error;
-    throw new HearsayError('InvalidJson', `'${name}' is not JSON (text needs its quotes): ${String(error)}`, {}, error);
+    throw new HearsayError(
+      'InvalidJson',
+      `'${name}' is not JSON (${String(error)}). A string needs quotes.`,
+      {},
+      error,
+    );
   }
 }
 
-/** PUT: a register's value, a flag's state. Throws `InvalidRequest` for types that are not replaced as a whole. */
+/** PUT: sets a register or a flag. Throws `InvalidRequest` for types that cannot be replaced as a whole. */
 export function put(place: Place<Writes>, type: AskedType, body: Body): Writes {
   refuseDocument(type);
   const ttl = ttlOf(body);
@@ -130,12 +141,13 @@ export function put(place: Place<Writes>, type: AskedType, body: Body): Writes {
     const op = type === 'list' ? 'insert' : 'add';
     throw invalidRequest(`a ${type} is not replaced as a whole: POST an operation, such as {"op": "${op}", …}`);
   }
-  if (typeof body['value'] !== 'boolean') throw invalidRequest('the value of a flag must be true or false');
-  if (!body['value'] && ttl.ttlMs !== undefined) throw invalidRequest('only a flag that is on can have a ttlMs');
+  if (typeof body['value'] !== 'boolean') throw invalidRequest('The value of a flag must be true or false.');
+  if (!body['value'] && ttl.ttlMs !== undefined)
+    throw invalidRequest("'ttlMs' is allowed only when turning a flag on.");
   return body['value'] ? place.flag(bias(type)).enable(ttl) : place.flag(bias(type)).disable();
 }
 
-/** POST: an operation on a counter, a set or a list, which may also be called a map. */
+/** POST: applies an operation to a counter, set or list. A list can also be addressed as `type=map`. */
 export function operate(place: Place<Writes>, type: AskedType, body: Body): Writes {
   refuseDocument(type);
   const op = body['op'];
@@ -145,7 +157,8 @@ export function operate(place: Place<Writes>, type: AskedType, body: Body): Writ
   }
   if (isSet(type) && (op === 'add' || op === 'remove')) {
     checkFields(body, op === 'add' ? ['op', 'value', 'ttlMs'] : ['op', 'value']);
-    if (body['value'] === undefined) throw invalidRequest('the body has the element: {"op": …, "value": …}');
+    if (body['value'] === undefined)
+      throw invalidRequest('The body needs the element as "value": {"op": …, "value": …}.');
     const set = setOf(place, type);
     const element = fromJson(body['value']);
     return op === 'add' ? set.add(element, ttlOf(body)) : set.remove(element);
@@ -153,13 +166,13 @@ export function operate(place: Place<Writes>, type: AskedType, body: Body): Writ
   const written = type === 'list' || type === 'map' ? changeList(place.list(), body) : undefined;
   if (written !== undefined) return written;
   const known =
-    'add (counter, set), remove (set), insert, move, remove (list); PUT writes registers and flags, DELETE resets and clears';
-  throw invalidRequest(`a ${type} has no operation ${JSON.stringify(op) ?? 'in the body'}; "op" is one of ${known}`);
+    'add (counter, set), remove (set, list), insert or move (list). Use PUT for registers, flags and map fields, and DELETE to reset or clear';
+  throw invalidRequest(`A ${type} has no operation ${JSON.stringify(op) ?? 'in the body'}. "op" is ${known}.`);
 }
 
 function refuseDocument(type: AskedType): void {
   if (type === 'document')
-    throw invalidRequest('a document is edited through its library (Yjs, Automerge); HTTP can read and delete it');
+    throw invalidRequest('HTTP can only read or delete a document. Edit it through its library (Yjs, Automerge).');
 }
 
 function changeList(items: List<Writes>, body: Body): Writes | undefined {
@@ -167,25 +180,26 @@ function changeList(items: List<Writes>, body: Body): Writes | undefined {
   switch (body['op']) {
     case 'insert': {
       checkFields(body, ['op', 'value', 'index', 'ttlMs']);
-      if (body['value'] === undefined) throw invalidRequest('the body has the value: {"op": "insert", "value": …}');
+      if (body['value'] === undefined) throw invalidRequest('An insert needs a value: {"op": "insert", "value": …}.');
       const value = fromJson(body['value']);
       return index === undefined ? items.push(value, ttlOf(body)) : items.insert(index, value, ttlOf(body));
     }
     case 'move':
       checkFields(body, ['op', 'index', 'to']);
       if (index === undefined || to === undefined)
-        throw invalidRequest('a move has an index, and to: {"op": "move", …}');
+        throw invalidRequest('A move needs two indexes: {"op": "move", "index": …, "to": …}.');
       return items.move(index, to);
     case 'remove':
       checkFields(body, ['op', 'index', 'count']);
-      if (index === undefined) throw invalidRequest('the body has the index of the item: {"op": "remove", "index": …}');
+      if (index === undefined)
+        throw invalidRequest('Removing a list item needs its index: {"op": "remove", "index": …}.');
       return items.delete(index, count);
     default:
       return undefined;
   }
 }
 
-/** DELETE: what is seen here, as one type or, without one, whatever it is. */
+/** DELETE: removes what this node has seen of one type, or of all types if `type` is undefined. */
 export function remove(place: Place<Writes>, type: AskedType | undefined): Writes {
   switch (type) {
     case undefined:
@@ -212,11 +226,11 @@ const bias = (type: TypeName): BiasOption => (type.endsWith('-wins') ? { wins: '
 
 const ttlOf = (body: Body): TtlOption => ({ ttlMs: body['ttlMs'] as number | undefined });
 
-/** Of the fields that operations have, those of this one. */
+/** Rejects fields that belong to other operations. */
 function checkFields(body: Body, known: readonly string[]): void {
   const foreign = Object.keys(body).find((name) => !known.includes(name));
   if (foreign !== undefined)
-    throw invalidRequest(`'${foreign}' does not go with this operation: ${known.join(', ')} do`);
+    throw invalidRequest(`'${foreign}' does not apply to this operation. Allowed fields: ${known.join(', ')}.`);
 }
 
 function counterJson(place: Place<Writes>): Json {
@@ -225,9 +239,9 @@ function counterJson(place: Place<Writes>): Json {
   return toJson(Number.isSafeInteger(rounded) ? rounded : exact);
 }
 
-/** Of a set or map that has more than one answer takes: such are never cut short unseen. */
+/** The error for a container that does not fit in one response. Containers are never silently truncated. */
 export const tooLarge = (type: AskedType): HearsayError =>
   new HearsayError(
     'AnswerTooLarge',
-    `the ${type} is too large for one answer: read it in pages (limit, after), or ask for one element or field`,
+    `The ${type} is too large for one response. Read it in pages (limit, after), or request one element or field.`,
   );

@@ -1,31 +1,33 @@
 /**
- * Change feeds as events: one for each changed path, with its newest state.
+ * Converts a change feed to events: one per changed path, with its latest state.
  *
- * Where what came before cannot be told as changes (the `since` is too old, or is `start`), everything there is comes
- * between the events `listing-begins` and `listing-ends`; what is not in it is not there any more.
+ * If `since` is `start` or too old to resume from, all existing data is sent between the events `listing-begins` and
+ * `listing-ends`. Anything missing from that listing has been removed.
  *
- * *Resuming.* The id is a clock: with it as `since`, or as Last-Event-ID as browsers send it, a later stream tells what
- * this one's reader has not seen, on this node or after its restart. Events are states, not differences: seeing one twice
- * does no harm. The store's feed is bounded: it keeps the newest state of each path for a slow reader.
+ * *Resuming.* An event's id is a clock. Passed as `since` or Last-Event-ID, it resumes with what the reader has not
+ * seen, even after the node restarts. Events carry states, not deltas, so a duplicate is harmless. The store's feed is
+ * bounded: for a slow reader, it keeps only the latest state of each path.
  */
 import { HearsayError } from '../../crdts/error.ts';
 import type { ApiChange, ApiMark, ApiStore, ApiWatchItem, WatchOptions } from './api-store.ts';
 import { type Json, toJson } from './json.ts';
 import { POSITION, type ServerEvent } from './route.ts';
 
-/** Ends when the signal is aborted. Throws at once, before the first is asked for, what the store's watch throws. */
+/** Ends when the signal is aborted. Errors from starting the store's watch are thrown immediately, before iteration. */
 export function watchEvents(store: ApiStore, prefix: string, options: WatchOptions): AsyncIterable<ServerEvent> {
   const items = store.watch(prefix, options);
   return eventsOf(items, options.since === undefined ? items.clock : undefined);
 }
 
-/** `begin`: of a watch from now on, so that a connection that breaks before the first change is resumed from there. */
+/**
+ * `begin` is the start of a watch without `since`. It lets a client resume if it disconnects before the first change.
+ */
 async function* eventsOf(items: AsyncIterable<ApiWatchItem>, begin: string | undefined): AsyncGenerator<ServerEvent> {
   if (begin !== undefined) yield { event: POSITION, data: {}, id: begin };
   for await (const item of items) yield isMark(item) ? { event: item.type, data: {}, id: item.clock } : eventOf(item);
 }
 
-/** Its parts are made when somebody asks for them: a stream that finds the state written out already asks for none. */
+/** Uses lazy getters, because a stream that finds the frame in the cache does not need the data. */
 const eventOf = (change: ApiChange): ServerEvent => ({
   event: 'change',
   state: change.state,
@@ -51,7 +53,7 @@ function changeJson(change: ApiChange): Json {
   };
 }
 
-/** One that cannot be read is no reason to break off: others follow it. */
+/** Marks an unreadable value as corrupt instead of throwing, so that the stream continues. */
 function valueIn(change: ApiChange): { value?: Json; isDamaged?: true } {
   try {
     const { value } = change;

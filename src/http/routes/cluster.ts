@@ -1,4 +1,4 @@
-/** The routes about the cluster: how this node stands in it, who is in it, who leaves, and the tokens. */
+/** Cluster routes: status, membership, leaving and tokens. */
 import { HearsayError } from '../../../crdts/error.ts';
 import { parseToken, TOKEN_MODES, type TokenMode } from '../../auth/token.ts';
 import { type Answer, type Call, json, type Route } from '../route.ts';
@@ -34,7 +34,7 @@ const PEER = object(
     bytesSent: COUNT,
     bytesReceived: COUNT,
   },
-  { title: 'Peer', description: 'Another member, as it looks from here.' },
+  { title: 'Peer', description: 'Another member, as seen from this node.' },
 );
 
 const MEMBER = object(
@@ -87,7 +87,7 @@ const STATUS: Schema = object(
     role: ROLE,
     actor: orNull(TEXT),
     fingerprint: TEXT,
-    clock: { ...TEXT, description: 'A hash: equal ones are equal clocks.' },
+    clock: { ...TEXT, description: 'A hash of the clock. Equal hashes mean equal clocks.' },
     actors: COUNT,
     hasResidue: BOOLEAN,
     wentBack: BOOLEAN,
@@ -108,7 +108,7 @@ const STATUS: Schema = object(
       { onlyHere: COUNT, savedOn: COUNT, offlineSinceMs: orNull(COUNT) },
       {
         description:
-          'Of a leaf: how many writes no member is known to have, how many members have all, since when none is connected.',
+          'Present on a leaf. `onlyHere`: writes that no member is known to have. `savedOn`: members that have all writes. `offlineSinceMs`: since when no member has been connected.',
       },
     ),
     peers: object({
@@ -123,16 +123,19 @@ const STATUS: Schema = object(
     }),
     refused: COUNTS,
   },
-  { title: 'Status', description: 'How the node stands: `StoreStatus` of the library.' },
+  { title: 'Status', description: 'The status of the node: `StoreStatus` in the library.' },
 );
 
-/** A cluster that does not take over everything within an hour, will not. */
+/** If the other members have not received everything within an hour, waiting longer will not help. */
 const LEAVE_MS_MAX = 3_600_000;
 
-const PREFIXES: Schema = { ...list(TEXT), description: 'Of keys, 1–100; the empty one, the default, is all.' };
+const PREFIXES: Schema = {
+  ...list(TEXT),
+  description: '1–100 key prefixes. The default, the empty prefix, covers all keys.',
+};
 const EXPIRY: Schema = {
   type: ['number', 'null'],
-  description: 'Wall time in milliseconds since 1970; null, the default: it does not end.',
+  description: 'Expiry time in milliseconds since 1970. The default, null, means never.',
 };
 const MODE = oneOf(...TOKEN_MODES);
 
@@ -140,7 +143,7 @@ export const CLUSTER_ROUTES: readonly Route[] = [
   {
     method: 'GET',
     path: '/v1/status',
-    summary: 'How the node stands',
+    summary: 'Get the status of the node',
     needs: 'read',
     answer: json(STATUS),
     handle: ({ store }) => ({ json: store.status() }),
@@ -148,7 +151,7 @@ export const CLUSTER_ROUTES: readonly Route[] = [
   {
     method: 'GET',
     path: '/v1/members',
-    summary: 'All that ever were members, and what this node sees of them',
+    summary: 'List current and former members, as seen from this node',
     needs: 'read',
     answer: json(object({ items: list(MEMBER) })),
     handle: ({ store }) => ({ json: { items: store.status().members } }),
@@ -156,9 +159,9 @@ export const CLUSTER_ROUTES: readonly Route[] = [
   {
     method: 'DELETE',
     path: '/v1/members/{node}',
-    summary: 'Removes a member for good, by its id',
+    summary: 'Remove a member permanently',
     needs: 'admin',
-    query: { force: { schema: BOOLEAN, description: 'Also one that is connected.' } },
+    query: { force: { schema: BOOLEAN, description: 'Remove the member even if it is connected.' } },
     answer: json(object({ node: ID, status: oneOf('removed') })),
     codes: ['MemberAlive', 'MemberUnknown', 'RemoveSelf', 'StorageReadOnly'],
     handle: removeMember,
@@ -166,7 +169,7 @@ export const CLUSTER_ROUTES: readonly Route[] = [
   {
     method: 'POST',
     path: '/v1/leave',
-    summary: 'Lets this node leave; answered once the others have everything, and then the node ends',
+    summary: 'Leave the cluster: respond once the other members have all data, then stop the node',
     needs: 'admin',
     body: object({ 'timeoutMs?': integer(1, LEAVE_MS_MAX) }),
     answer: json(object({ node: ID, status: oneOf('left') })),
@@ -176,7 +179,7 @@ export const CLUSTER_ROUTES: readonly Route[] = [
   {
     method: 'GET',
     path: '/v1/tokens',
-    summary: 'The tokens that were made, without their secrets',
+    summary: 'List tokens, without their secrets',
     needs: 'admin',
     answer: json(
       object({
@@ -198,10 +201,10 @@ export const CLUSTER_ROUTES: readonly Route[] = [
   {
     method: 'POST',
     path: '/v1/tokens',
-    summary: 'Makes a token; the one answer that has it',
+    summary: 'Create a token; only this response contains its secret',
     needs: 'admin',
     body: object({
-      name: { ...TEXT, description: 'For people.' },
+      name: { ...TEXT, description: 'A human-readable label.' },
       mode: MODE,
       'prefixes?': PREFIXES,
       'expiresMs?': EXPIRY,
@@ -213,7 +216,7 @@ export const CLUSTER_ROUTES: readonly Route[] = [
   {
     method: 'DELETE',
     path: '/v1/tokens/{id}',
-    summary: 'Revokes a token',
+    summary: 'Revoke a token',
     needs: 'admin',
     answer: json(object({ id: TEXT, isRevoked: BOOLEAN })),
     codes: ['InvalidToken', 'StorageReadOnly'],
@@ -227,7 +230,7 @@ async function removeMember({ store, part, query }: Call): Promise<Answer> {
 }
 
 async function leaveCluster({ store, body, signal, context: { leave } }: Call): Promise<Answer> {
-  if (leave === undefined) throw new HearsayError('RouteUnknown', 'this node is in no cluster that it could leave');
+  if (leave === undefined) throw new HearsayError('RouteUnknown', 'This node is not in a cluster that it can leave.');
   const { node } = store.status();
   const after = await leave({ timeoutMs: body['timeoutMs'] as number | undefined, signal: signal() });
   return { json: { node, status: 'left' }, after };

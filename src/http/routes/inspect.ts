@@ -1,6 +1,6 @@
 /**
- * The routes about why things are as they are: `store.inspect()` over HTTP. Answers are its plain values, with users' values
- * in the tagged form of json.ts.
+ * Diagnostic routes: `store.inspect()` over HTTP. Responses are its plain values, with user values in the tagged form
+ * of json.ts.
  */
 import { kindOfName } from '../../../crdts/map-kinds.ts';
 import type { Value } from '../../../crdts/value.ts';
@@ -13,14 +13,14 @@ import { BOOLEAN, COUNT, ID, integer, list, NUMBER, object, oneOf, orNull, type 
 import { TYPES, VALUE } from '../values.ts';
 import { PLACE_PARAMETERS } from './keys.ts';
 
-const NEXT: Schema = { ...orNull(TEXT), description: 'The `after` of the next page; null on the last one.' };
-const TIME: Schema = { ...NUMBER, description: 'Wall time, milliseconds since 1970.' };
+const NEXT: Schema = { ...orNull(TEXT), description: 'The `after` value for the next page, or null on the last page.' };
+const TIME: Schema = { ...NUMBER, description: 'Wall-clock time in milliseconds since 1970.' };
 const ACTOR: Schema = { type: 'string', pattern: '^[0-9a-f]{16}$', description: '16 hexadecimal digits' };
-const DOT: Schema = { ...TEXT, description: 'An event, `actor:n`.' };
+const DOT: Schema = { ...TEXT, description: 'The id of an event, as `actor:n`.' };
 const DIGEST: Schema = { type: 'string', pattern: '^[0-9a-f]{32}$' };
-const SENTENCE: Schema = { ...TEXT, description: 'For people.' };
+const SENTENCE: Schema = { ...TEXT, description: 'A human-readable explanation.' };
 
-/** A record. Those of the store itself have no key, and say what they are about. */
+/** Identifies a record. System records have no key and are described by `about`. */
 const RECORD = {
   key: orNull(TEXT),
   'fields?': list(TEXT),
@@ -36,12 +36,12 @@ const NAMED_DOT = {
   node: orNull(ID),
   name: orNull(TEXT),
   timeMs: TIME,
-  'isAhead?': { ...BOOLEAN, description: "Its writer's clock was more than a minute ahead of this node's." },
+  'isAhead?': { ...BOOLEAN, description: "The writer's wall clock was more than a minute ahead of this node's." },
 };
 
 const VALUE_OR_SIZE = {
   'value?': VALUE,
-  'valueBytes?': { ...COUNT, description: 'In place of a value for which the answer has no room.' },
+  'valueBytes?': { ...COUNT, description: 'The size of a value that was too large to include.' },
 };
 
 const KIND = oneOf('value', 'ghost', 'mark');
@@ -53,7 +53,10 @@ const EXPLANATION = object(
     items: list(
       object({
         ...RECORD,
-        'partOf?': { ...oneOf('list', 'document'), description: 'Of a record that stores a part of one.' },
+        'partOf?': {
+          ...oneOf('list', 'document'),
+          description: 'Present if the record is part of a list or a document.',
+        },
         isPresent: BOOLEAN,
         'value?': VALUE,
         rule: SENTENCE,
@@ -110,14 +113,14 @@ const PENDING = object(
     ),
     next: NEXT,
     count: COUNT,
-    isMore: { ...BOOLEAN, description: 'There are more than were counted.' },
+    isMore: { ...BOOLEAN, description: 'True if counting stopped early and there are more than `count`.' },
   },
   { title: 'Pending' },
 );
 
 const CLOCK_TOKEN: Schema = {
   ...TEXT,
-  description: 'All that was seen, as text: for /v1/differences, and `since` of a watch.',
+  description: 'The clock (all events seen), encoded as text. Use it for /v1/differences or as `since` in a watch.',
 };
 
 const CLOCK = object(
@@ -166,11 +169,14 @@ const DIGESTS: Schema = {
   anyOf: [
     object(
       { buckets: list(DIGEST), before: TEXT, after: TEXT },
-      { description: 'Without `buckets`: of each of the 256, and the hash of the clock before and after.' },
+      {
+        description:
+          'Without `buckets` in the request: the digests of all 256 buckets, and the clock hash before and after the scan.',
+      },
     ),
     object(
       { items: list(object({ path: TEXT, ...RECORD, digest: DIGEST, dots: COUNT })), next: NEXT, scanned: COUNT },
-      { description: 'With `buckets`: a page of their records.' },
+      { description: 'With `buckets` in the request: a page of the records in those buckets.' },
     ),
   ],
 };
@@ -204,7 +210,7 @@ export const INSPECT_ROUTES: readonly Route[] = [
   {
     method: 'GET',
     path: '/v1/explain/{key}',
-    summary: 'Why a key has its value: every concurrent event, who wrote it, which one wins and why',
+    summary: 'Explain the value of a key: each concurrent event, its writer, and which one wins and why',
     needs: 'read',
     query: { ...PLACE_PARAMETERS, ...PAGE_PARAMETERS },
     answer: json(EXPLANATION),
@@ -214,7 +220,7 @@ export const INSPECT_ROUTES: readonly Route[] = [
   {
     method: 'GET',
     path: '/v1/pending',
-    summary: 'What each delete and reset is still remembered for, and for whom',
+    summary: 'List the tombstones of deletes and resets, and what each is waiting for',
     needs: 'admin',
     query: PAGE_PARAMETERS,
     answer: json(PENDING),
@@ -224,7 +230,7 @@ export const INSPECT_ROUTES: readonly Route[] = [
   {
     method: 'GET',
     path: '/v1/clock',
-    summary: 'What this node has seen, by actor and node',
+    summary: 'Get the clock of this node, by actor and node',
     needs: 'admin',
     query: PAGE_PARAMETERS,
     answer: json(CLOCK),
@@ -234,7 +240,7 @@ export const INSPECT_ROUTES: readonly Route[] = [
   {
     method: 'POST',
     path: '/v1/differences',
-    summary: 'What this node has seen, and a holder of the clock has not',
+    summary: 'List the changes that this node has seen and the given clock lacks',
     needs: 'admin',
     body: object({ clock: CLOCK_TOKEN, ...PAGE_BODY }),
     answer: json(DIFFERENCES),
@@ -245,7 +251,7 @@ export const INSPECT_ROUTES: readonly Route[] = [
   {
     method: 'POST',
     path: '/v1/digests',
-    summary: 'Digests of the contents, by reading all of them: where clocks are equal and contents are not',
+    summary: 'Compute digests of all data, to compare nodes that have equal clocks but different contents',
     needs: 'admin',
     body: object({ 'buckets?': list(BUCKET, { minItems: 1, maxItems: 256 }), ...PAGE_BODY }),
     answer: json(DIGESTS),
@@ -255,13 +261,13 @@ export const INSPECT_ROUTES: readonly Route[] = [
   {
     method: 'GET',
     path: '/v1/find',
-    summary: 'Records with conflicts, large ones, or those that expire soon',
+    summary: 'Find records that have conflicts, are large or expire soon',
     needs: 'read',
     query: {
-      what: { schema: oneOf('conflicts', 'large', 'expiring'), description: 'Default: conflicts.' },
-      prefix: { schema: TEXT, description: 'With what the keys begin.' },
-      bytes: { schema: COUNT, description: 'Of what is large: from how many bytes on; default 65,536.' },
-      withinMs: { schema: COUNT, description: 'Of what expires: within how many milliseconds; default an hour.' },
+      what: { schema: oneOf('conflicts', 'large', 'expiring'), description: 'What to look for. Default: conflicts.' },
+      prefix: { schema: TEXT, description: 'Only keys that begin with this prefix.' },
+      bytes: { schema: COUNT, description: 'For `large`: the minimum size in bytes. Default: 65,536.' },
+      withinMs: { schema: COUNT, description: 'For `expiring`: the time window in milliseconds. Default: one hour.' },
       ...PAGE_PARAMETERS,
     } satisfies Parameters,
     answer: json(FOUND),
@@ -299,7 +305,7 @@ const pageInBody = (body: Readonly<Record<string, unknown>>): PageAsked => ({
   limit: (body['limit'] as number | undefined) ?? PAGE_PARAMETERS.limit.schema.default,
 });
 
-/** Plain values, and users' values among them. */
+/** Encodes a report, including any user values in it. */
 const answer = (plain: object): Answer => ({ json: toJson(plain as Value) });
 
 /** With `type=list` or `document`, the other records of the map are left out, so a page may be short or empty and still have a `next`. */

@@ -1,4 +1,7 @@
-/** The routes by which somebody with a phone gets into the web app of this node: an invitation, and the token that a page gets for it. */
+/**
+ * Invitation routes. An invitation lets a user open this node's web app on another device, and the page exchanges it
+ * for a token.
+ */
 import { HearsayError } from '../../../crdts/error.ts';
 import { NAME_CHARS_MAX } from '../../protocol/messages.ts';
 import type { Invitations } from '../../auth/invitation.ts';
@@ -9,7 +12,7 @@ export const INVITATION_ROUTES: readonly Route[] = [
   {
     method: 'POST',
     path: '/v1/invitations',
-    summary: 'Invites somebody to the web app of this node: a code that works once, for a day',
+    summary: "Create an invitation to this node's web app: a single-use code that is valid for a day",
     needs: 'admin',
     body: object({}),
     answer: json(object({ code: TEXT, expiresMs: NUMBER })),
@@ -19,11 +22,11 @@ export const INVITATION_ROUTES: readonly Route[] = [
   {
     method: 'POST',
     path: '/v1/invitations/redeem',
-    summary: 'Makes a token for writing of an invitation, which is used up by it',
+    summary: 'Exchange an invitation for a write token; this uses up the invitation',
     needs: 'nobody',
     body: object({
-      code: { ...TEXT, description: 'hi1_…, as it stands behind #invite= in the URL.' },
-      'name?': { ...TEXT, maxLength: NAME_CHARS_MAX, description: 'What the token is called in the list.' },
+      code: { ...TEXT, description: 'The code (hi1_…) that follows #invite= in the URL.' },
+      'name?': { ...TEXT, maxLength: NAME_CHARS_MAX, description: 'The name of the token in the token list.' },
     }),
     answer: json(object({ token: TEXT })),
     codes: ['AppMissing', 'InvitationRefused', 'StorageClosed', 'StorageFailed', 'TooManyTokens', 'TooManyTries'],
@@ -33,7 +36,7 @@ export const INVITATION_ROUTES: readonly Route[] = [
 
 function invitationsOf({ invitations }: Context): Invitations {
   if (invitations !== undefined) return invitations;
-  const text = 'this node serves no web app to invite anybody to, or has no cluster key: start it with --serve';
+  const text = 'Invitations need a web app and a cluster key, and this node lacks one of them. Start it with --serve.';
   throw new HearsayError('AppMissing', text);
 }
 

@@ -1,4 +1,4 @@
-/** The routes about what is stored: reading, writing, listing, watching, and where the copies are. */
+/** Data routes: read, write, list, watch, and report which members hold a key. */
 import { HearsayError } from '../../../crdts/error.ts';
 import type { Place } from '../../../crdts/handles.ts';
 import type { TypeName } from '../../../crdts/path.ts';
@@ -42,16 +42,16 @@ import {
 } from '../values.ts';
 import { watchEvents } from '../watching.ts';
 
-/** Where in a key. */
+/** Parameters that select a value within a key. */
 export const PLACE_PARAMETERS = {
-  type: { schema: ASKED_TYPE, description: 'As which type; several may live under one key.' },
-  field: { schema: list(TEXT), description: 'A field of the map under the key; repeated, it leads into maps within.' },
+  type: { schema: ASKED_TYPE, description: 'The type to access. One key can hold values of several types.' },
+  field: { schema: list(TEXT), description: 'A field of the map under the key. Repeat it to reach nested maps.' },
 } satisfies Parameters;
 
-/** Fields that name a place, for the schema of an answer. */
+/** The response fields that identify a place. */
 export const PLACE_FIELDS = { key: TEXT, 'fields?': list(TEXT) };
 
-const NEXT: Schema = { ...orNull(TEXT), description: 'The `after` of the next page; null on the last one.' };
+const NEXT: Schema = { ...orNull(TEXT), description: 'The `after` value for the next page, or null on the last page.' };
 
 export const pageOf = (item: Schema): Schema => object({ items: list(item), next: NEXT });
 
@@ -62,7 +62,7 @@ const READ_ANSWER: Schema = {
   anyOf: [
     object(
       { ...PLACE_FIELDS, values: list(object(TYPED_VALUE)) },
-      { description: 'Without `type`: everything there.' },
+      { description: 'Without `type`: the values of all types.' },
     ),
     object({ ...PLACE_FIELDS, ...TYPED_VALUE }, { description: 'With `type`.' }),
     object({ ...PLACE_FIELDS, type: TYPE, element: VALUE, value: BOOLEAN }, { description: 'With `element`.' }),
@@ -70,7 +70,7 @@ const READ_ANSWER: Schema = {
       { ...PLACE_FIELDS, type: ASKED_TYPE, items: list({}), next: NEXT },
       {
         description:
-          'A page: the elements of a set, { field, type, kinds?, value? } of a map, or { id, value? } of a list.',
+          'A page of items: the elements of a set, { field, type, kinds?, value? } for a map, or { id, value? } for a list.',
       },
     ),
   ],
@@ -78,12 +78,18 @@ const READ_ANSWER: Schema = {
 
 const WRITTEN = object(
   { ...PLACE_FIELDS, 'type?': ASKED_TYPE, 'value?': VALUE, dots: list(TEXT), 'acknowledged?': list(ID) },
-  { title: 'Written', description: '`value`: the sum of a counter. `acknowledged`: where `w` was asked for.' },
+  {
+    title: 'Written',
+    description: '`value` is the sum of a counter. `acknowledged` is present if the request had `w`.',
+  },
 );
 
 const CHANGE = object(
   { ...PLACE_FIELDS, type: TYPE, 'element?': VALUE, isPresent: BOOLEAN, 'value?': VALUE, 'isDamaged?': BOOLEAN },
-  { title: 'Change', description: 'The newest state of what changed; not present: deleted, removed or expired.' },
+  {
+    title: 'Change',
+    description: 'The latest state of a changed value. `isPresent` is false if it was deleted, removed or expired.',
+  },
 );
 
 const DOCUMENT = object(
@@ -95,7 +101,10 @@ const DOCUMENT = object(
     'text?': TEXT,
     'value?': VALUE,
   },
-  { title: 'Document', description: '`text`: where it is nothing else. `value`: all that is in it, by name.' },
+  {
+    title: 'Document',
+    description: '`text` is present if the document contains only one text. `value` has all contents by name.',
+  },
 );
 
 const WRITE = {
@@ -123,12 +132,12 @@ export const KEY_ROUTES: readonly Route[] = [
   {
     method: 'GET',
     path: '/v1/keys',
-    summary: 'A page of the keys, an item for each type under a key',
+    summary: 'List a page of keys, with one item for each type under a key',
     needs: 'read',
     query: {
-      prefix: { schema: TEXT, description: 'With what the keys begin.' },
+      prefix: { schema: TEXT, description: 'Only keys that begin with this prefix.' },
       ...CONTENT_PARAMETERS,
-      sizes: { schema: BOOLEAN, description: 'How much there is comes along, counted up to 1,000 records each.' },
+      sizes: { schema: BOOLEAN, description: 'Include sizes, counting up to 1,000 records per item.' },
     },
     answer: json(
       pageOf(
@@ -150,11 +159,11 @@ export const KEY_ROUTES: readonly Route[] = [
   {
     method: 'GET',
     path: '/v1/keys/{key}',
-    summary: 'What is under a key, or a part of it',
+    summary: 'Read a key, or part of it',
     needs: 'read',
     query: {
       ...PLACE_PARAMETERS,
-      element: { schema: VALUE, isJson: true, description: 'Is this element, in JSON, in the set?' },
+      element: { schema: VALUE, isJson: true, description: 'An element as JSON. Tests whether the set contains it.' },
       ...CONTENT_PARAMETERS,
       ...READ_PARAMETERS,
     },
@@ -177,7 +186,7 @@ export const KEY_ROUTES: readonly Route[] = [
   {
     ...WRITE,
     method: 'PUT',
-    summary: 'Sets a register, the default type, or puts a flag on or off',
+    summary: 'Set a register (the default type), or turn a flag on or off',
     body: PUT_BODY,
     codes: [...WRITE_CODES, ...VALUE_CODES],
     handle: (call) => change(call, write),
@@ -185,7 +194,7 @@ export const KEY_ROUTES: readonly Route[] = [
   {
     ...WRITE,
     method: 'POST',
-    summary: 'Adds to a counter or a set, removes from a set, or changes a list',
+    summary: 'Add to a counter or set, remove from a set, or change a list',
     body: OPERATION_BODY,
     codes: [...WRITE_CODES, ...VALUE_CODES, 'InvalidAmount', 'ItemUnknown'],
     handle: (call) => change(call, applyOperation),
@@ -193,20 +202,28 @@ export const KEY_ROUTES: readonly Route[] = [
   {
     ...WRITE,
     method: 'DELETE',
-    summary: 'Removes what is there, of every type or of one',
+    summary: 'Delete the values of all types, or of one type',
     codes: WRITE_CODES,
     handle: (call) => change(call, erase),
   },
   {
     method: 'GET',
     path: '/v1/watch',
-    summary: 'Changes as they happen; resumed with the last id',
+    summary: 'Stream changes; resume with the last event id',
     needs: 'read',
     query: {
-      prefix: { schema: TEXT, description: 'With what the keys begin.' },
-      since: { schema: TEXT, description: 'The last id; `start`: everything first. Default: from now on.' },
+      prefix: { schema: TEXT, description: 'Only keys that begin with this prefix.' },
+      since: {
+        schema: TEXT,
+        description: 'The last event id received, or `start` to list all existing data first. Default: from now on.',
+      },
     },
-    headers: { 'last-event-id': { schema: TEXT, description: 'As `since`, as browsers send it, and before it.' } },
+    headers: {
+      'last-event-id': {
+        schema: TEXT,
+        description: 'Like `since`, and overrides it. Browsers send it when they reconnect.',
+      },
+    },
     answer: { type: 'events', events: { change: CHANGE, 'listing-begins': object({}), 'listing-ends': object({}) } },
     codes: ['InvalidClock', 'InvalidValue', 'PathTooLong', 'StorageReadOnly'],
     handle: watch,
@@ -214,7 +231,7 @@ export const KEY_ROUTES: readonly Route[] = [
   {
     method: 'GET',
     path: '/v1/documents/{key}',
-    summary: 'Documents of other libraries under a key, legible where the node has the library',
+    summary: 'Read the Yjs, Automerge and other documents under a key, decoded if the node has the library',
     needs: 'read',
     query: { field: PLACE_PARAMETERS.field, ...READ_PARAMETERS },
     headers: READ_HEADERS,
@@ -225,7 +242,7 @@ export const KEY_ROUTES: readonly Route[] = [
   {
     method: 'GET',
     path: '/v1/copies/{key}',
-    summary: 'Which members have all that is under a key, durable, as far as they have told',
+    summary: 'List the members that are known to store everything under a key durably',
     needs: 'read',
     answer: json(object({ key: TEXT, events: { type: 'integer' }, holders: list(ID), missing: list(ID) })),
     codes: ['InvalidValue', 'PathTooLong', 'RecordDamaged', 'StorageReadOnly'],
@@ -235,7 +252,7 @@ export const KEY_ROUTES: readonly Route[] = [
 
 const addressOf = ({ part, query }: Call): Address => ({ key: part, fields: query.all('field') });
 
-/** How answers name what they are about: the fields only where there are some. */
+/** Identifies the place in a response. `fields` is omitted if empty. */
 const named = ({ key, fields }: Address): { key: string; fields?: readonly string[] } =>
   fields.length === 0 ? { key } : { key, fields };
 
@@ -262,7 +279,8 @@ async function readFrom(place: Place<Writes>, address: Address, call: Call): Pro
   const type = query.text<AskedType>('type');
   const element = query.text('element');
   if (Object.keys(CONTENT_PARAMETERS).some((name) => query.has(name))) {
-    if (element !== undefined) throw invalidRequest("'element' asks for one element, and not for a page");
+    if (element !== undefined)
+      throw invalidRequest("'element' tests one element and cannot be combined with paging parameters.");
     return { ...named(address), type: type ?? null, ...(await listContents(call, address, type)) };
   }
   if (element !== undefined) return { ...named(address), type: type ?? null, ...hasElement(place, type, element) };
@@ -278,7 +296,7 @@ async function readFrom(place: Place<Writes>, address: Address, call: Call): Pro
   return { ...named(address), type, value, ...kindsField(() => place, type), ...conflictsIn(place, type) };
 }
 
-/** Everything at a place, one item for each type. */
+/** Reads everything at a place, one item per type. */
 async function readAll(place: Place<Writes>, address: Address, { store }: Call): Promise<object> {
   const things = await store.inspect().things(address.key, { fields: address.fields });
   if (things.length === 0) throw notFound(address);
@@ -287,7 +305,7 @@ async function readAll(place: Place<Writes>, address: Address, { store }: Call):
     const kinds = kindsField(() => place, type)?.kinds;
     if (kinds?.includes('list') !== true || Array.isArray(value))
       return [{ type, value: toJson(value), ...(kinds && { kinds }), ...conflictsIn(place, type) }];
-    // As one object, a list beside other fields would show its internal names.
+    // Return the list separately. In one object with other fields, its internal field names would show.
     const others = kinds.filter((kind) => kind !== 'list');
     return [
       { type, value: toJson(withoutList(value)), ...(others.includes('document') && { kinds: others }) },
@@ -311,14 +329,17 @@ function conflictsIn(place: Place<Writes>, type: TypeName): { conflicts?: Json }
 interface Change {
   readonly written: Writes;
   readonly type: AskedType | undefined;
-  /** What the answer tells besides. */
+  /** An extra value for the response. */
   readonly value?: Json | undefined;
 }
 
-/** Clients take who says nothing for 30 s for gone. */
+/** Clients time out after 30 s of silence. */
 const PATIENCE_MS = 20_000;
 
-/** Of what takes longer, the answer says that it will be: nobody reads it any more, and its events have no names yet. */
+/**
+ * Waits for the write. If a large removal takes longer than `PATIENCE_MS`, resolves once it is certain to complete.
+ * Reads already hide the removed data, but the removal has no dots to report yet.
+ */
 async function patiently(written: Writes): Promise<Written> {
   if (written.noted === undefined) return written;
   let timer: NodeJS.Timeout | undefined;
@@ -332,13 +353,13 @@ async function patiently(written: Writes): Promise<Written> {
   }
 }
 
-/** As many as one batch can have. */
+/** The most dots that one batch can have. */
 const DOTS_MAX = 10_000;
 
-/** Synchronous: what it reads is of one moment with what it writes. */
+/** Synchronous, so that its reads and writes see the same state. */
 type Act = (place: Place<Writes>, type: AskedType | undefined, body: Body) => Change;
 
-/** What is common to writes. */
+/** The steps shared by all writes. */
 function change(call: Call, act: Act): Promise<Answer> {
   const address = addressOf(call);
   return writing(call, async (places) => {
@@ -346,7 +367,7 @@ function change(call: Call, act: Act): Promise<Answer> {
     const isAsked = call.query.has('w') || call.headers[SESSION_HEADER] !== undefined;
     const receipt = await (isAsked ? written : patiently(written));
     const dots = receipt.latest?.(DOTS_MAX) ?? receipt.dots;
-    // Of a write that was made and waited for nobody, the copy here was enough.
+    // If a write waited for no other member, the local copy satisfied the quorum.
     const isOwnEnough = receipt.acknowledged.length === 0 && dots.length > 0;
     return {
       ...named(address),
@@ -358,7 +379,10 @@ function change(call: Call, act: Act): Promise<Answer> {
   });
 }
 
-/** An item that is not there may have been moved under this name before, and removed since. */
+/**
+ * An unknown list item may have been moved under this idempotency key before, and removed since. The idempotency check
+ * must then run before the error is reported.
+ */
 function changeOnce({ query, headers, body }: Call, place: Place<Writes>, act: Act): Change {
   const type = query.text<AskedType>('type');
   try {
@@ -366,7 +390,7 @@ function changeOnce({ query, headers, body }: Call, place: Place<Writes>, act: A
   } catch (error) {
     const isNamed = headers[OPERATION_HEADER] !== undefined;
     if (!isNamed || !(error instanceof HearsayError) || error.code !== 'ItemUnknown') throw error;
-    // Handles keep these to themselves, and none of them writes what cannot be done.
+    // Uses private members, because no handle method queues a write that is known to fail.
     return { type, written: place['host'].write([new Refusal(place['prefix'], error)]) };
   }
 }
@@ -377,16 +401,16 @@ function write(place: Place<Writes>, asked: AskedType | undefined, body: Body): 
 }
 
 function applyOperation(place: Place<Writes>, type: AskedType | undefined, body: Body): Change {
-  if (type === undefined) throw invalidRequest('say what it is: add type=counter, set or list to the URL');
+  if (type === undefined) throw invalidRequest('POST needs a type. Add type=counter, set or list to the URL.');
   const written = operate(place, type, body);
-  // The sum with this addition and before any later one; but told only once the addition is durable.
+  // Read the sum now, before any later addition. It is sent only after this addition is durable.
   return { type, written, value: type === 'counter' ? readOne(place, type) : undefined };
 }
 
 const erase = (place: Place<Writes>, type: AskedType | undefined): Change => ({ type, written: remove(place, type) });
 
 function watch({ store, query, headers, signal }: Call): Answer {
-  // What the client saw last: a browser that reconnects by itself repeats the URL, and tells this in the header.
+  // The header wins: a browser that reconnects repeats the original URL and sends its position in the header.
   const since = headers['last-event-id']?.toString() ?? query.text('since');
   const options = { signal: signal(), ...(since !== undefined && { since }) };
   return { events: watchEvents(store, query.text('prefix') ?? '', options) };
@@ -394,5 +418,5 @@ function watch({ store, query, headers, signal }: Call): Answer {
 
 function notFound(address: Address, type?: AskedType): HearsayError {
   const place = [address.key, ...address.fields].map((part) => JSON.stringify(part)).join(' → ');
-  return new HearsayError('NotFound', `there is no ${type ?? 'value'} at ${place}`);
+  return new HearsayError('NotFound', `There is no ${type ?? 'value'} at ${place}.`);
 }

@@ -1,4 +1,4 @@
-/** The routes that take care of what is on the disk: verify, backups, export and import. */
+/** Maintenance routes: verify, backup, export and import. */
 import { setImmediate } from 'node:timers/promises';
 import { HearsayError } from '../../../crdts/error.ts';
 import type { Value } from '../../../crdts/value.ts';
@@ -25,36 +25,36 @@ const REPORT = object(
     findings: list(
       object({
         what: TEXT,
-        means: { ...TEXT, description: 'For people.' },
+        means: { ...TEXT, description: 'A human-readable explanation.' },
         'key?': orNull(TEXT),
         'fields?': list(TEXT),
         'type?': oneOf(...ITEM_TYPES, 'system'),
         'element?': VALUE,
         'about?': TEXT,
-        'bytes?': { ...TEXT, description: 'In the place of a key that cannot be read; hexadecimal.' },
+        'bytes?': { ...TEXT, description: 'The raw bytes in hexadecimal, if the key cannot be decoded.' },
         'dot?': TEXT,
       }),
     ),
-    'notRepaired?': { ...TEXT, description: 'Why there was no repair, where one was asked for.' },
+    'notRepaired?': { ...TEXT, description: 'Why a requested repair did not run.' },
   },
   { title: 'VerifyReport' },
 );
 
 const SINCE: Schema = {
   ...TEXT,
-  description: 'What `backupSince` of the library says of the file of an earlier backup.',
+  description: "The result of the library's `backupSince` for an earlier backup file.",
 };
 
 const BACKUP = {
   type: 'bytes',
   media: 'application/vnd.hearsay.backup',
-  description: 'A backup file, docs/guides/BACKUP.md. Whole only if it ends with its end.',
+  description: 'A backup file; see docs/guides/BACKUP.md. It is complete only if it has its end marker.',
 } as const;
 const BACKUP_CODES = ['BackupAhead', 'RecordDamaged', 'StorageMissing'];
 
-/** Items in one request: one batch. */
+/** The most items per import request. They form one batch. */
 const ITEMS_MAX = 1_000;
-/** Lines are sent as soon as they are so many characters. */
+/** Buffered lines are sent once they reach this many characters. */
 const CHUNK_CHARS = 32 * 1024;
 
 const ITEM = object({
@@ -70,8 +70,7 @@ export const CARE_ROUTES: readonly Route[] = [
   {
     method: 'POST',
     path: '/v1/verify',
-    summary:
-      'Reads everything on the disk, and holds it against itself; with `repair`, members send again what is damaged',
+    summary: 'Check all stored data for consistency; with `repair`, fetch corrupt data again from other members',
     needs: 'admin',
     body: object({ 'repair?': BOOLEAN }),
     answer: { type: 'events', events: { progress: PROGRESS, repaired: REPORT, report: REPORT } },
@@ -82,10 +81,13 @@ export const CARE_ROUTES: readonly Route[] = [
   {
     method: 'GET',
     path: '/v1/backup',
-    summary: 'A backup of everything, or of what has changed since an earlier one',
+    summary: 'Download a full backup, or the changes since an earlier backup',
     needs: 'admin',
     query: {
-      since: { schema: SINCE, description: 'Of an earlier backup; one that is long goes into the body of a POST.' },
+      since: {
+        schema: SINCE,
+        description: 'Identifies an earlier backup. If the value is too long for a URL, use POST.',
+      },
     },
     answer: BACKUP,
     codes: [...BACKUP_CODES, 'InvalidClock'],
@@ -96,7 +98,7 @@ export const CARE_ROUTES: readonly Route[] = [
   {
     method: 'POST',
     path: '/v1/backup',
-    summary: 'The same, where what has changed is told in the body',
+    summary: 'Download a backup, with `since` in the body',
     needs: 'admin',
     body: object({ 'since?': SINCE }),
     answer: BACKUP,
@@ -108,13 +110,13 @@ export const CARE_ROUTES: readonly Route[] = [
   {
     method: 'GET',
     path: '/v1/export',
-    summary: 'What lives under the keys that begin with a prefix, a line of JSON for each thing',
+    summary: 'Export the data under a key prefix as JSON Lines, one item per line',
     needs: 'admin',
-    query: { prefix: { schema: TEXT, description: 'Default: all keys.' } },
+    query: { prefix: { schema: TEXT, description: 'Only keys that begin with this prefix. Default: all keys.' } },
     answer: {
       type: 'bytes',
       media: 'application/jsonl',
-      description: 'Lines of JSON, docs/guides/BACKUP.md. Whole only if the last one says so.',
+      description: 'JSON Lines; see docs/guides/BACKUP.md. The export is complete only if its last line says so.',
     },
     codes: ['InvalidValue', 'PathTooLong', 'RecordDamaged'],
     handle: ({ store, query, signal }) => ({
@@ -124,7 +126,7 @@ export const CARE_ROUTES: readonly Route[] = [
   {
     method: 'POST',
     path: '/v1/import',
-    summary: 'Makes things be as an export says, in one batch; what is so already is left alone',
+    summary: 'Import exported items in one batch, skipping those that already match',
     needs: 'admin',
     body: object({ items: list(ITEM, { maxItems: ITEMS_MAX }) }),
     answer: json(object({ written: COUNT, unchanged: COUNT, expired: COUNT })),
@@ -147,7 +149,10 @@ async function* verified(
   for await (const { event, data } of events) yield { event, data: toJson(data as Value) };
 }
 
-/** What fails before so much is there can still be said; later, the answer breaks off. Most stores have less. */
+/**
+ * This much is buffered before the response starts, so that an early failure becomes an error response. A later failure
+ * truncates the response. Most stores are smaller than this.
+ */
 const HELD_BYTES = 2 ** 20;
 
 async function* held(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
@@ -161,7 +166,7 @@ async function* held(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Arr
   yield* waiting;
 }
 
-/** With a first one that says what this is, and a last one that says that it is whole. */
+/** Yields a header line, the items, and an end line that marks the export as complete. */
 async function* lines(items: AsyncIterable<ApiItem>): AsyncGenerator<Uint8Array> {
   let text = `${JSON.stringify({ export: 1, createdMs: Date.now() })}\n`;
   let count = 0;
@@ -175,7 +180,7 @@ async function* lines(items: AsyncIterable<ApiItem>): AsyncGenerator<Uint8Array>
       text = '';
     }
   } catch (error) {
-    // All that can be read was.
+    // Everything readable has been exported by this point.
     if (!(error instanceof HearsayError) || error.code !== 'RecordDamaged') throw error;
     missing = error.facts;
   }
@@ -191,7 +196,7 @@ async function importItems({ store, body }: Call): Promise<Answer> {
         ...(value !== undefined && { value: fromJson(value) }),
       }) as unknown as ApiItem,
   );
-  // Others have a turn between reading so many and writing them.
+  // Let other requests run between parsing the items and writing them.
   await setImmediate();
   return { json: await store.import(items) };
 }
