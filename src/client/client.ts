@@ -1,13 +1,13 @@
 /**
- * `hearsay/client`: a node from afar, over its HTTP API, in Node, Deno, Bun and browsers alike.
+ * `hearsay/client`: a client for a node's HTTP API. It runs in Node, Deno, Bun and browsers.
  *
  *     const client = new Client('http://nas.lan:7717', { token });
  *     await client.register('greeting').set('hello', { w: 'quorum' });
  *     for await (const item of client.watch('user:')) …
  *
- * It keeps no connection and no state: making one costs nothing, and there is nothing to close. Values are those of the
- * library, exactly (bigints, dates, bytes). Errors are `ClientError`, with the codes of docs/reference/ERRORS.md; aborted calls throw
- * the reason of their signal.
+ * A client holds no connection or state, so it is cheap to create and needs no closing. Values are exactly those of the
+ * library, including bigints, dates and bytes. Errors are `ClientError`, with the codes in docs/reference/ERRORS.md. An
+ * aborted call throws the reason of its signal.
  */
 import { fromAnswer, type Json, toJson } from '../http/json.ts';
 import type { Storable, Value } from '../../crdts/value.ts';
@@ -60,11 +60,11 @@ import { ask } from './waits.ts';
 import { type SocketClass, watch, type WatchItem, type WatchOptions } from './watch.ts';
 
 export interface ClientOptions extends SenderOptions {
-  /** For `watch` with `transport: 'websocket'`. Default: that of the platform. */
+  /** The WebSocket class for `watch` with `transport: 'websocket'`. Default: the global one. */
   readonly WebSocket?: SocketClass | undefined;
 }
 
-/** How to read and write keys: what a client and a session of it have in common. */
+/** The key accessors shared by a client and its sessions. */
 class Keys {
   readonly #requests: Requests;
 
@@ -72,7 +72,7 @@ class Keys {
     this.#requests = requests;
   }
 
-  /** Everything under one key. */
+  /** Returns a handle for everything under one key. */
   key(key: string): RemotePlace {
     return new RemotePlace(this.#requests, key);
   }
@@ -102,7 +102,7 @@ class Keys {
   }
 }
 
-/** Reads what it has written and seen before, at whichever member it goes on. Its requests go one after another. */
+/** A session sees its own earlier writes and reads, on any member. Its requests run one at a time. */
 export class RemoteSession extends Keys {
   readonly #requests: SessionRequests;
 
@@ -111,49 +111,51 @@ export class RemoteSession extends Keys {
     this.#requests = requests;
   }
 
-  /** To go on with it elsewhere: `client.session(token)`. undefined before its first answer. */
+  /**
+   * Pass it to `client.session(token)` to continue elsewhere. For a new session, undefined until the first response.
+   */
   get token(): string | undefined {
     return this.#requests.token;
   }
 }
 
 export interface ListOptions extends PageOptions, CallOptions {
-  /** Whether values come along; default false. */
+  /** Include values. Default: false. */
   readonly hasValues?: boolean | undefined;
 }
 
 export interface TokenOptions {
-  /** For people, at most 64 characters. */
+  /** A human-readable label of at most 64 characters. */
   readonly name: string;
   readonly mode: TokenMode;
-  /** Of keys; default: all keys. */
+  /** The key prefixes that the token covers. Default: all keys. */
   readonly prefixes?: readonly string[] | undefined;
-  /** Wall time at which it ends; null, the default: never. */
+  /** Wall-clock time at which the token expires. The default, null, means never. */
   readonly expiresMs?: number | null | undefined;
 }
 
-/** Of a report that is longer than one answer. */
+/** Selects one page of a report. */
 export interface ReportPage {
-  /** The `next` of the page before. */
+  /** The `next` value of the previous page. */
   readonly after?: string | undefined;
-  /** Items at most, 1–1,000; default 100. */
+  /** The maximum number of items, 1–1,000. Default: 100. */
   readonly limit?: number | undefined;
 }
 
-/** Some 100 lines, and 15 for each of up to 100 members. */
+/** The text has about 100 lines, plus 15 for each of up to 100 members. */
 const METRICS_BYTES_MAX = 8 * 2 ** 20;
 
-/** While members are asked for what is damaged, nothing is told. */
+/** The node sends no events while it fetches corrupt data from other members. */
 const REPAIR_MS = 120_000;
 
-/** As the library's default. */
+/** The same as the library's default. */
 const LEAVE_TIMEOUT_MS = 30_000;
 
 export class Client extends Keys {
   readonly #sender: Sender;
   readonly #socketClass: SocketClass | undefined;
 
-  /** Throws `InvalidUrl`, `InvalidToken`; asks nothing. */
+  /** Makes no request. Throws `InvalidUrl`, `InvalidToken`. */
   constructor(url: string | URL, { WebSocket, ...options }: ClientOptions = {}) {
     const sender = new Sender(url, options);
     super(new PlainRequests(sender));
@@ -165,19 +167,19 @@ export class Client extends Keys {
     return new URL(this.#sender.base);
   }
 
-  /** `token`: of a session to go on with. */
+  /** Starts a session, or continues the one that `token` came from. */
   session(token?: string): RemoteSession {
     return new RemoteSession(new SessionRequests(this.#sender, token));
   }
 
   // ---------------------------------------------------------------- listing and watching
 
-  /** The keys that begin with `prefix`, an item for each type under a key, a request for each page of them. */
+  /** Lists the keys that begin with `prefix`, one item for each type under a key. Makes one request per page. */
   async *keys(prefix = '', options: ListOptions = {}): AsyncGenerator<ListedKey, void> {
     for await (const { items } of this.keyPages(prefix, options)) yield* items;
   }
 
-  /** The same with the cursor behind each page, to go on from there another time. */
+  /** Like `keys`, but yields whole pages with their cursors, so that a listing can be resumed later. */
   async *keyPages(
     prefix = '',
     { hasValues, signal, ...options }: ListOptions = {},
@@ -195,8 +197,8 @@ export class Client extends Keys {
   }
 
   /**
-   * What changes under a prefix, until the signal is aborted or the loop is left. Goes on by itself where a connection
-   * breaks. Throws what the node refuses it for, and `Unreachable` where it cannot be reached at the first try.
+   * Yields changes under a prefix until the signal is aborted or the loop exits. Reconnects automatically. Throws the
+   * node's error if it rejects the watch, and `Unreachable` if the first connection fails.
    */
   watch(prefix = '', options: WatchOptions = {}): AsyncGenerator<WatchItem, void> {
     return watch(this.#sender, prefix, options, this.#socketClass);
@@ -204,12 +206,15 @@ export class Client extends Keys {
 
   // ---------------------------------------------------------------- the node and its cluster
 
-  /** Whether it runs at all. Needs no token. */
+  /** Checks that the node is running. Needs no token. */
   health({ signal }: CallOptions = {}): Promise<{ readonly status: string }> {
     return this.#ask('GET', '/healthz', { signal });
   }
 
-  /** Whether to send requests there: false while it has met no member, and while it closes. Needs no token. */
+  /**
+   * Checks that the node is ready for requests. False before it has reached a member and while it closes. Needs no
+   * token.
+   */
   async ready({ signal }: CallOptions = {}): Promise<boolean> {
     try {
       await this.#ask('GET', '/readyz', { signal });
@@ -220,7 +225,7 @@ export class Client extends Keys {
     }
   }
 
-  /** What may be asked, as a document of OpenAPI 3.1. Needs no token. */
+  /** Returns the OpenAPI 3.1 document. Needs no token. */
   openapi({ signal }: CallOptions = {}): Promise<object> {
     return this.#ask('GET', '/v1/openapi.json', { signal });
   }
@@ -229,17 +234,17 @@ export class Client extends Keys {
     return this.#ask('GET', '/v1/status', { signal });
   }
 
-  /** What Prometheus would be told: text. Throws `DependencyMissing` where the node has no prom-client. */
+  /** Returns the metrics in Prometheus text format. Throws `DependencyMissing` if the node lacks prom-client. */
   async metrics({ signal }: CallOptions = {}): Promise<string> {
     return textOf((await this.#sender.open('GET', '/metrics', { signal })).chunks, METRICS_BYTES_MAX);
   }
 
-  /** All that ever were members. */
+  /** Returns all current and former members. */
   async members({ signal }: CallOptions = {}): Promise<readonly Member[]> {
     return (await this.#ask<{ items: readonly Member[] }>('GET', '/v1/members', { signal })).items;
   }
 
-  /** Removes one for good, by its id; `isForced`: also one that is connected. */
+  /** Removes a member permanently, by id. `isForced` allows removing a connected member. */
   removeMember(
     node: string,
     { isForced, signal }: CallOptions & { readonly isForced?: boolean | undefined } = {},
@@ -247,7 +252,7 @@ export class Client extends Keys {
     return this.#ask('DELETE', `/v1/members/${encoded(node)}`, { query: { force: isForced }, signal });
   }
 
-  /** Lets the node leave: resolves once others have everything; then it ends. */
+  /** Makes the node leave its cluster. Resolves once the other members have all its data. The node then stops. */
   leave({
     timeoutMs = LEAVE_TIMEOUT_MS,
     signal,
@@ -262,9 +267,9 @@ export class Client extends Keys {
     return this.#ask('GET', `/v1/copies/${keySegment(key)}`, { signal });
   }
 
-  // ---------------------------------------------------------------- why
+  // ---------------------------------------------------------------- diagnostics
 
-  /** Why what is under a key reads as it does, record by record: a page. */
+  /** Explains the value of a key, record by record. Returns one page. */
   explain(
     key: string,
     { fields, type, after, limit, signal }: ExplainOptions & CallOptions = {},
@@ -273,27 +278,27 @@ export class Client extends Keys {
     return this.#plain('GET', `/v1/explain/${keySegment(key)}`, { query, signal });
   }
 
-  /** What each delete and reset is still remembered for: a page. */
+  /** Lists the tombstones of deletes and resets, and what each is waiting for. Returns one page. */
   pending({ after, limit, signal }: ReportPage & CallOptions = {}): Promise<PendingDeletes> {
     return this.#plain('GET', '/v1/pending', { query: { after, limit }, signal });
   }
 
-  /** What the node has seen, by actor and node: a page. Its `clock` is for `differences` of another node. */
+  /** Returns one page of the node's clock, by actor and node. Pass its `clock` to `differences` on another node. */
   clock({ after, limit, signal }: ReportPage & CallOptions = {}): Promise<Clock> {
     return this.#plain('GET', '/v1/clock', { query: { after, limit }, signal });
   }
 
-  /** What the node has seen, and a holder of that clock has not: a page. */
+  /** Lists the changes that the node has seen and `clock` lacks. Returns one page. */
   differences(clock: string, { after, limit, signal }: ReportPage & CallOptions = {}): Promise<Differences> {
     return this.#plain('POST', '/v1/differences', { body: { clock, after, limit }, signal });
   }
 
-  /** Of equal clocks with unequal contents: what there is, in 256 buckets, each as a digest. Reads everything. */
+  /** Returns digests of all data in 256 buckets, to compare nodes with equal clocks. The node reads all its data. */
   digests({ signal }: CallOptions = {}): Promise<BucketDigests> {
     return this.#ask('POST', '/v1/digests', { body: {}, signal });
   }
 
-  /** A digest of each record in some of those buckets: a page. */
+  /** Returns a digest of each record in the given buckets, one page at a time. */
   recordDigests(
     buckets: readonly number[],
     { after, limit, signal }: ReportPage & CallOptions = {},
@@ -301,21 +306,21 @@ export class Client extends Keys {
     return this.#plain('POST', '/v1/digests', { body: { buckets, after, limit }, signal });
   }
 
-  /** Records with conflicts, large ones, or those that expire soon: a page, which may be empty and have a `next`. */
+  /** Finds records that have conflicts, are large or expire soon. A page may be empty and still have a `next`. */
   find({ signal, ...query }: FindOptions & CallOptions): Promise<Found> {
     return this.#plain('GET', '/v1/find', { query: { ...query }, signal });
   }
 
-  /** Plain values, and users' values among them. */
+  /** Requests a report and decodes the user values in it. */
   async #plain<Answer extends object>(method: string, path: string, options: SendOptions): Promise<Answer> {
     return fromAnswer(await this.#ask<Answer>(method, path, options)) as unknown as Answer;
   }
 
-  // ---------------------------------------------------------------- care
+  // ---------------------------------------------------------------- maintenance
 
   /**
-   * Reads all that the node has stored, and holds it against itself; with `isRepaired` members send again what is damaged.
-   * Tells how far it is (`progress`), what was found before a repair (`repaired`), and in the end what is found (`report`).
+   * Checks all of the node's stored data for consistency. With `isRepaired`, the node fetches corrupt data again from
+   * other members. Yields `progress` events, the findings before a repair (`repaired`), and the final `report`.
    */
   async *verify({
     isRepaired = false,
@@ -327,7 +332,7 @@ export class Client extends Keys {
     }
   }
 
-  /** A backup of everything, or of what has changed `since` an earlier one: the bytes of the file, docs/guides/BACKUP.md. */
+  /** Streams a backup file: full, or the changes `since` an earlier backup. See docs/guides/BACKUP.md. */
   backup({
     since,
     signal,
@@ -335,12 +340,12 @@ export class Client extends Keys {
     return this.bytes('POST', '/v1/backup', { body: { since }, signal });
   }
 
-  /** What lives under the keys that begin with `prefix`: lines of JSON, as bytes; whole if the last one is `{"end":…}`. */
+  /** Streams the data under `prefix` as JSON Lines. The export is complete if its last line is `{"end":…}`. */
   export(prefix = '', { signal }: CallOptions = {}): Promise<AsyncGenerator<Uint8Array, void>> {
     return this.bytes('GET', '/v1/export', { query: { prefix: prefix || undefined }, signal });
   }
 
-  /** Makes up to 1,000 things be as an export says, in one batch; what is so already is left alone. */
+  /** Imports up to 1,000 exported items in one batch. Items that already match are skipped. */
   import(items: readonly ExportedItem[], { signal }: CallOptions = {}): Promise<ImportResult> {
     const sent = items.map(({ element, value, ...item }) => ({
       ...item,
@@ -364,9 +369,9 @@ export class Client extends Keys {
     return this.#ask('DELETE', `/v1/tokens/${encoded(id)}`, { signal });
   }
 
-  // ---------------------------------------------------------------- what has no name of its own
+  // ---------------------------------------------------------------- raw requests
 
-  /** Any route: the answer's JSON as it is, tags and all, and its headers. */
+  /** Calls any route. Returns the response's headers and its JSON, with tags not decoded. */
   request<Answer extends object>(
     method: string,
     path: string,
@@ -375,12 +380,12 @@ export class Client extends Keys {
     return ask<Answer>(this.#sender, method, path, options);
   }
 
-  /** Any route that answers with an event stream, until it ends. Resolves when the node has taken the request. */
+  /** Calls any route that returns an event stream. Resolves when the node has accepted the request. */
   async events(method: string, path: string, options?: SendOptions): Promise<AsyncGenerator<ServerEvent, void>> {
     return eventsOf((await this.#sender.open(method, path, options)).chunks);
   }
 
-  /** Any route that answers with bytes. To be iterated to the end, or left by `break`. */
+  /** Calls any route that returns bytes. Iterate the result to the end, or exit the loop with `break`. */
   async bytes(method: string, path: string, options?: SendOptions): Promise<AsyncGenerator<Uint8Array, void>> {
     return (await this.#sender.open(method, path, options)).chunks;
   }

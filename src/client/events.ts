@@ -1,22 +1,22 @@
 /**
- * Server-sent events as they come in (the HTML standard's text/event-stream), with a limit on the size of one. What a
- * stream says by silence, and when to begin again, is its reader's affair (watch.ts).
+ * Parses server-sent events (text/event-stream in the HTML standard), with a size limit per event. Timeouts and
+ * reconnection are left to the reader (watch.ts).
  */
 import type { Json } from '../http/json.ts';
 import { ClientError, parseObject } from './http.ts';
 
 export interface ServerEvent {
-  /** What it is about: `change`, `progress`, … */
+  /** The event name: `change`, `progress`, … */
   readonly event: string;
   readonly data: Readonly<Record<string, Json>>;
-  /** Where to resume behind this event; not every event has one. */
+  /** The position from which to resume after this event. Not every event has one. */
   readonly id: string | undefined;
 }
 
-/** Characters in one event. The largest value in JSON that is escaped throughout is below it. */
+/** The size limit of one event. It fits the largest value, even if its JSON is fully escaped. */
 const EVENT_CHARACTERS_MAX = 16 * 2 ** 20;
 
-/** Throws `AnswerTooLarge` for an event that does not end; events without JSON are passed over. */
+/** Throws `AnswerTooLarge` for an event over the limit. Skips events whose data is not a JSON object. */
 export async function* eventsOf(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<ServerEvent, void> {
   let fields = new Map<string, string>();
   let length = 0;
@@ -36,10 +36,10 @@ export async function* eventsOf(chunks: AsyncIterable<Uint8Array>): AsyncGenerat
   }
 }
 
-/** Lines that end with a line feed; what follows the last one is no line. */
+/** Yields lines that end with a line feed. Text after the last line feed is dropped. */
 async function* linesOf(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<string, void> {
   const decoder = new TextDecoder();
-  // The parts of a line: to join it with every chunk anew would cost the square of its length.
+  // Collect the parts of a line, because joining them at every chunk would take quadratic time.
   let parts: string[] = [];
   let length = 0;
   for await (const chunk of chunks) {
@@ -59,11 +59,11 @@ async function* linesOf(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<strin
 }
 
 const tooLarge = (): ClientError =>
-  new ClientError('AnswerTooLarge', `an event is over the limit of ${EVENT_CHARACTERS_MAX} characters`, {
+  new ClientError('AnswerTooLarge', `An event exceeds ${EVENT_CHARACTERS_MAX} characters.`, {
     facts: { limit: EVENT_CHARACTERS_MAX },
   });
 
-/** undefined for comments and settings. A position alone has no data: it says where to resume, and nothing else. */
+/** Returns undefined for comments and settings. An id without data becomes a `position` event. */
 function eventOf(fields: ReadonlyMap<string, string>): ServerEvent | undefined {
   const id = fields.get('id');
   if (!fields.has('data')) return id === undefined ? undefined : { event: 'position', data: {}, id };

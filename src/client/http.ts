@@ -1,16 +1,15 @@
 /**
- * Requests of the client, each to its end: the URL, the token, how long silence is borne, how large an answer may be, and
- * what an error means. On `fetch` as every platform has it, or on whatever is handed in with its shape: the command line
- * brings one of its own, and asks a store in its own process through another.
+ * The client's HTTP layer: URLs, the token, idle timeouts, response size limits and error mapping. It uses the global
+ * `fetch` or a compatible function. The CLI passes its own, and another one to reach a store in its own process.
  *
- * Always true: a request ends, in an answer or in an error; what is buffered of an answer has a limit; a token goes to the
- * node it was given for, and to nobody a redirect names.
+ * Invariants: every request ends in a response or an error. Response buffering is bounded. The token is sent only to
+ * the configured node, and redirects are never followed.
  */
 import { HearsayError } from '../../crdts/error.ts';
 import type { Json } from '../http/json.ts';
 import { reasonOf } from '../system/network-reason.ts';
 
-/** What is needed of `fetch`. */
+/** The part of `fetch` that the client uses. */
 export type Fetch = (url: string, init: FetchInit) => Promise<FetchResponse>;
 
 export interface FetchInit {
@@ -32,8 +31,9 @@ export interface FetchResponse {
 export type Chunks = ReadableStream<Uint8Array> | AsyncIterable<Uint8Array>;
 
 /**
- * What the client throws: the node's own errors, with their code and facts (docs/reference/ERRORS.md), and its own, `Unreachable`,
- * `AnswerInvalid` and `AnswerTooLarge`. `status` and `headers`: of the HTTP answer; null where none came.
+ * The error that the client throws. It carries either the node's code and facts (docs/reference/ERRORS.md) or one of
+ * the client's own codes, such as `Unreachable`, `AnswerInvalid` and `AnswerTooLarge`. `status` and `headers` come from
+ * the HTTP response, and are null if there was none.
  */
 export class ClientError extends HearsayError {
   readonly status: number | null;
@@ -68,59 +68,59 @@ export interface SendOptions {
   readonly body?: unknown;
   readonly headers?: Readonly<Record<string, string>> | undefined;
   readonly signal?: AbortSignal | undefined;
-  /** ms that the node was told it may take, beyond what is borne of silence anyhow. */
+  /** How long the node was asked to wait, in ms. It is added to the idle timeout. */
   readonly waitMs?: number | undefined;
-  /** ms of silence that are borne instead, for streams that have a pulse of their own. */
+  /** Overrides the idle timeout, in ms, for streams that have a heartbeat. */
   readonly silenceMs?: number | undefined;
 }
 
 export interface SenderOptions {
-  /** `ht1_…`, as `hearsay token create` prints it; a node on this machine needs none. */
+  /** A token (`ht1_…`) from `hearsay token create`. Not needed for a node on this machine. */
   readonly token?: string | undefined;
-  /** Default: that of the platform. */
+  /** Default: the global `fetch`. */
   readonly fetch?: Fetch | undefined;
-  /** Ends everything that goes on through this client. */
+  /** Aborts all calls of this client. */
   readonly signal?: AbortSignal | undefined;
-  /** ms without a byte after which a node is taken for gone. Default 30,000. */
+  /** The idle timeout: a request fails after this many ms without a byte. Default: 30,000. */
   readonly silenceMs?: number | undefined;
   /**
-   * ms that one request may wait for other members; a longer `timeoutMs` is waited for in several. Default 240,000. Less where a proxy
-   * gives up sooner on an answer that has not begun.
+   * The longest that one request waits for other members, in ms. A longer `timeoutMs` is split across several requests.
+   * Default: 240,000. Lower it if a proxy times out sooner while waiting for a response.
    */
   readonly waitMaxMs?: number | undefined;
-  /** The largest answer that is read as a whole, in bytes. Default 32 MiB; the API's own limits are below that. */
+  /** The size limit of a buffered response, in bytes. Default: 32 MiB, which is above the API's own limits. */
   readonly answerBytesMax?: number | undefined;
 }
 
-/** An answer that was no error, of which the body is still to be read. */
+/** A successful response whose body has not been read yet. */
 export interface Opened {
   readonly status: number;
   readonly headers: FetchResponse['headers'];
-  /** Throws `Unreachable` where it breaks off. To be iterated, or ended by its `return`. */
+  /** Throws `Unreachable` if the body is truncated. Iterate it or call `return`. */
   readonly chunks: AsyncGenerator<Uint8Array, void>;
 }
 
 export const PORT_DEFAULT = 7717;
 const SILENCE_MS = 30_000;
 const ANSWER_BYTES_MAX = 32 * 2 ** 20;
-/** Of an error; more is none of ours. */
+/** The size limit of an error response. A node never sends a larger one. */
 const PROBLEM_BYTES_MAX = 2 ** 20;
 
 /**
- * `localhost:7717`, `localhost`, `http://localhost:7717/` and the port alone, `7717`, alike; a path before `/v1` stays. Throws
- * `InvalidUrl`.
+ * Parses a node's address: `localhost:7717`, `localhost`, `http://localhost:7717/` or just the port, `7717`. A path
+ * before `/v1` is kept. Throws `InvalidUrl`.
  */
 export function nodeUrl(text: string): URL {
   const hasScheme = /^[a-z]+:\/\//i.test(text);
-  // For URLs, 7717 is the address 0.0.30.37.
+  // `URL` would read 7717 as the address 0.0.30.37.
   const [, port] = /^:?(\d+)\/?$/.exec(text) ?? [];
   const withScheme = hasScheme ? text : `http://${port === undefined ? text : `127.0.0.1:${port}`}`;
   const url = URL.canParse(withScheme) ? new URL(withScheme) : undefined;
   const isPlain = url?.search === '' && url.hash === '' && url.username === '' && url.password === '';
   if (url === undefined || !isPlain || !/^https?:$/.test(url.protocol)) {
-    throw new ClientError('InvalidUrl', `'${text}' is not the URL of a node, like http://127.0.0.1:7717`);
+    throw new ClientError('InvalidUrl', `Invalid node URL '${text}'. Example: http://127.0.0.1:7717.`);
   }
-  // Without a port, that of a node, not 80.
+  // Without a scheme or port, use the node's default port instead of 80.
   if (!hasScheme && port === undefined && url.port === '' && !/:80(\/|$)/.test(text)) url.port = String(PORT_DEFAULT);
   return url;
 }
@@ -132,7 +132,7 @@ export class Sender {
   constructor(url: string | URL, options: SenderOptions) {
     this.base = nodeUrl(String(url));
     if (options.token !== undefined && !/^[\u0021-\u007e]+$/.test(options.token)) {
-      throw new ClientError('InvalidToken', 'a token is a line of ASCII that begins with ht1_');
+      throw new ClientError('InvalidToken', 'A token must be ASCII and begin with ht1_.');
     }
     this.options = options;
   }
@@ -145,12 +145,12 @@ export class Sender {
     return this.options.signal;
   }
 
-  /** The URL of a path, such as `/v1/status`. */
+  /** Returns the full URL for a path such as `/v1/status`. */
   urlOf(path: string, query: Query = {}): string {
     return this.base.origin + this.base.pathname.replace(/\/$/, '') + path + queryText(query);
   }
 
-  /** The answer's JSON, an object, as it is. Throws `ClientError`, or the reason of a signal that was aborted. */
+  /** Returns the response's JSON object, not decoded. Throws `ClientError`, or the reason of an aborted signal. */
   async ask<Answer extends object>(method: string, path: string, options: SendOptions = {}) {
     const { headers, chunks } = await this.open(method, path, options);
     const text = await textOf(chunks, this.options.answerBytesMax ?? ANSWER_BYTES_MAX);
@@ -159,7 +159,7 @@ export class Sender {
     return { json: json as Answer, headers };
   }
 
-  /** An answer to be read bit by bit. Throws as `ask`. */
+  /** Returns a response whose body is streamed. Throws like `ask`. */
   async open(method: string, path: string, options: SendOptions = {}): Promise<Opened> {
     const { query, body, headers = {}, signal, waitMs = 0 } = options;
     const { token, silenceMs = SILENCE_MS } = this.options;
@@ -189,7 +189,7 @@ export class Sender {
       });
     } catch (error) {
       patience.end();
-      // What it does not even send, such as a header of other letters, `fetch` refuses as if the node were not there.
+      // `fetch` reports an invalid request, such as a non-Latin header, like a network failure. Tell the two apart.
       sendable(() => typeof Request === 'function' && new Request(url, request));
       throw this.#failure(error, patience);
     }
@@ -202,7 +202,7 @@ export class Sender {
   }
 
   #fetch(url: string, init: FetchInit): Promise<FetchResponse> {
-    // Called as a function of nobody: a browser's `fetch` refuses to be a method.
+    // Call it without a receiver, because a browser's `fetch` throws if it is called as a method.
     const given = this.options.fetch;
     return given === undefined ? fetch(url, init) : given(url, init);
   }
@@ -224,18 +224,18 @@ export class Sender {
 
   #failure(error: unknown, patience: Patience): unknown {
     if (error instanceof ClientError) return error;
-    if (patience.isLost) return this.unreachable(`no answer within ${patience.ms / 1_000} s`, error);
+    if (patience.isLost) return this.unreachable(`no response in ${patience.ms / 1_000} s`, error);
     if (patience.signal.aborted) return patience.signal.reason;
     return this.unreachable(reasonOf(error), error);
   }
 
-  /** What breaks an answer that has begun: of a store in this process, the error itself. */
+  /** Maps an error that occurs while reading the body. Errors of an in-process store pass through unchanged. */
   #brokenOff(error: unknown, patience: Patience): unknown {
     if (error instanceof HearsayError) return error;
     const failure = this.#failure(error, patience);
     if (!(failure instanceof ClientError) || patience.isLost) return failure;
     const { origin } = this.base;
-    return new ClientError('Unreachable', `the answer of ${origin} broke off${inBrackets(reasonOf(error))}`, {
+    return new ClientError('Unreachable', `Truncated response from ${origin}${inBrackets(reasonOf(error))}.`, {
       facts: { url: origin, hasBegun: true },
       cause: error,
     });
@@ -243,13 +243,13 @@ export class Sender {
 
   unreachable(why: string | undefined, cause?: unknown): ClientError {
     const { origin } = this.base;
-    return new ClientError('Unreachable', `no node answers at ${origin}${inBrackets(why)}`, {
+    return new ClientError('Unreachable', `No node responds at ${origin}${inBrackets(why)}.`, {
       facts: { url: origin },
       cause,
     });
   }
 
-  /** What an answer other than the one asked for means. */
+  /** Converts an error response to a `ClientError`. */
   #refusal({ status, headers }: FetchResponse, problem: Readonly<Record<string, Json>> | undefined): ClientError {
     const { code, detail, facts } = problem ?? {};
     if (typeof code !== 'string' || typeof detail !== 'string') return this.#noNode(status);
@@ -261,24 +261,24 @@ export class Sender {
   }
 
   #noNode(status: number | null = null): ClientError {
-    const text = `what answers at ${this.base.origin} is not a hearsay node`;
+    const text = `The server at ${this.base.origin} is not a hearsay node.`;
     return new ClientError('AnswerInvalid', text, { status, facts: { url: this.base.origin } });
   }
 }
 
 const inBrackets = (text: string | undefined): string => (text === undefined ? '' : ` (${text})`);
 
-/** A timer that is set for longer goes off at once. */
+/** A timer with a longer delay fires immediately. */
 const TIMER_MS_MAX = 2 ** 31 - 1;
 
-/** How long silence is borne: a signal that is aborted after `ms` without a word, or when one of `outer` is. */
+/** An idle timeout. Its signal is aborted after `ms` without data, or when a signal in `outer` is aborted. */
 class Patience {
   readonly ms: number;
   readonly #controller = new AbortController();
   readonly #outer: readonly AbortSignal[];
   readonly #abort: (this: AbortSignal) => void;
   #timer: ReturnType<typeof setTimeout> | undefined;
-  /** It was lost to silence. */
+  /** True if the timeout has fired. */
   isLost = false;
 
   constructor(outer: readonly (AbortSignal | undefined)[], ms: number) {
@@ -304,7 +304,7 @@ class Patience {
     if (!this.signal.aborted) this.#timer = setTimeout(() => this.#lose(), this.ms);
   }
 
-  /** It is the reader's turn, and the reader may take its time. */
+  /** Stops the timer while the reader processes a chunk, which may take any time. */
   pause(): void {
     clearTimeout(this.#timer);
   }
@@ -322,10 +322,10 @@ class Patience {
 
 async function* iterated(body: Chunks, signal: AbortSignal): AsyncGenerator<Uint8Array, void> {
   if (!('getReader' in body)) return yield* body;
-  // Not every browser's streams can be iterated.
+  // Some browsers' streams are not async iterable.
   const reader = body.getReader();
   let isDone = false;
-  // Node's `fetch` forgets its signal, after some garbage collection, once the answer has begun.
+  // Once the response has started, Node's `fetch` can lose its signal to garbage collection.
   const leave = (): void => void reader.cancel().catch(() => {});
   signal.addEventListener('abort', leave);
   if (signal.aborted) leave();
@@ -349,7 +349,7 @@ export async function textOf(chunks: AsyncIterable<Uint8Array>, bytesMax: number
   for await (const chunk of chunks) {
     bytes += chunk.length;
     if (bytes > bytesMax) {
-      throw new ClientError('AnswerTooLarge', `the answer is over the limit of ${bytesMax} bytes: read it in parts`, {
+      throw new ClientError('AnswerTooLarge', `The response exceeds ${bytesMax} bytes. Read it in parts.`, {
         facts: { limit: bytesMax },
       });
     }
@@ -358,19 +358,19 @@ export async function textOf(chunks: AsyncIterable<Uint8Array>, bytesMax: number
   return text + decoder.decode();
 }
 
-/** What `make` gives. Throws `InvalidRequest` where it throws. */
+/** Returns the result of `make`. Converts any error to `InvalidRequest`. */
 function sendable<Made>(make: () => Made): Made {
   try {
     return make();
   } catch (error) {
-    throw new ClientError('InvalidRequest', `this cannot be sent: ${reasonOf(error)}`, { cause: error });
+    throw new ClientError('InvalidRequest', `Invalid request: ${reasonOf(error)}.`, { cause: error });
   }
 }
 
-/** Text as a part of a URL. Throws `InvalidValue`. */
+/** Percent-encodes text for a URL. Throws `InvalidValue`. */
 export function encoded(text: string): string {
-  // It has no UTF-8.
-  if (/\p{Surrogate}/u.test(text)) throw new ClientError('InvalidValue', 'a lone surrogate');
+  // A lone surrogate has no UTF-8 encoding.
+  if (/\p{Surrogate}/u.test(text)) throw new ClientError('InvalidValue', 'Text has a lone surrogate.');
   return encodeURIComponent(text);
 }
 

@@ -1,5 +1,6 @@
 /**
- * `hearsay/client`: a typed client of the HTTP API (docs/reference/HTTP.md) that runs wherever there is `fetch`. Start with `Client`.
+ * `hearsay/client`: a typed client for the HTTP API (docs/reference/HTTP.md). It runs wherever `fetch` exists. Start
+ * with `Client`.
  */
 export type {
   ActorReport,

@@ -1,6 +1,6 @@
 /**
- * Handles on what lives on a node, as the library has them (crdts/handles.ts), each call a request: reads are promises,
- * and what a write returns resolves once it is durable there, and with `w` on so many members.
+ * Handles for values on a remote node. They mirror the library's handles (crdts/handles.ts), but each call is a
+ * request. Reads return promises. A write resolves once it is durable on the node, or on `w` members.
  */
 import { fromAnswer, type Json, toJson } from '../http/json.ts';
 import { itemsOfFields } from '../../crdts/list-fields.ts';
@@ -10,33 +10,39 @@ import { ClientError, encoded, type Query } from './http.ts';
 import { type CallOptions, itemsOf, type PageOptions, type Requests } from './requests.ts';
 
 interface WaitOptions extends CallOptions {
-  /** ms to wait for other members, 1–600,000; default 5,000. Then `QuorumNotReached` or, catching up with a session, `Timeout`. */
+  /**
+   * How long to wait for other members, in ms: 1–600,000, default 5,000. The call then throws `QuorumNotReached`, or
+   * `Timeout` if the node is catching up with a session.
+   */
   readonly timeoutMs?: number | undefined;
 }
 
 export interface ReadOptions extends WaitOptions {
-  /** First bring what so many members have under the key to the node that is asked. */
+  /** Read quorum: the node first pulls what this many members have under the key, counting itself. */
   readonly r?: Level | undefined;
 }
 
 export interface WriteOptions extends WaitOptions {
-  /** Wait until so many members have it, durable, the one that is asked included. */
+  /** Write quorum: wait until this many members, including the node itself, have stored the write durably. */
   readonly w?: Level | undefined;
-  /** 1–128 characters of ASCII: a write that is repeated under it within 10 minutes is done once. */
+  /** 1–128 ASCII characters. A write that is repeated with the same key within 10 minutes is applied once. */
   readonly idempotencyKey?: string | undefined;
 }
 
 export interface TtlOption {
-  /** Time to live in ms, more than 0; absent: for ever. */
+  /** Time to live in ms, greater than 0. Default: no expiry. */
   readonly ttlMs?: number | undefined;
 }
 
 export interface BiasOption {
-  /** Who wins when on and off (add and remove) are concurrent. Part of the name: the two kinds are different things. */
+  /**
+   * Which side wins when on and off (add and remove) are concurrent. It is part of the type, so the two variants under
+   * one key are separate values.
+   */
   readonly wins?: 'on' | 'off' | undefined;
 }
 
-/** A key as a part of a URL's path. A leading `~` makes room for `.`, `..` and the empty key (docs/reference/HTTP.md). */
+/** Encodes a key as a URL path segment. A leading `~` escapes `.`, `..` and the empty key (docs/reference/HTTP.md). */
 export function keySegment(key: string): string {
   const needsMark = key === '' || key === '.' || key === '..' || key.startsWith('~');
   return encoded(needsMark ? `~${key}` : key);
@@ -47,7 +53,7 @@ interface Address {
   readonly fields: readonly string[];
 }
 
-/** One place, as one type: where its requests go. */
+/** The base class of handles: one place, accessed as one type. */
 class Handle {
   protected readonly requests: Requests;
   protected readonly address: Address;
@@ -59,7 +65,7 @@ class Handle {
     this.type = type;
   }
 
-  /** undefined: nothing is there. */
+  /** Returns undefined if the value does not exist. */
   protected async read<Answer extends object>(
     options: ReadOptions | undefined,
     query: Query = {},
@@ -76,7 +82,7 @@ class Handle {
     const answer = await this.read<{ value?: Json }>(options, query);
     if (answer === undefined) return undefined;
     if (answer.value !== undefined) return fromAnswer(answer.value);
-    throw new ClientError('AnswerInvalid', 'the answer has no value in it: is it a hearsay node?');
+    throw new ClientError('AnswerInvalid', 'The response has no value. Is this a hearsay node?');
   }
 
   protected write<Answer extends Written = Written>(
@@ -122,14 +128,14 @@ async function write<Answer extends Written>(
   });
 }
 
-/** One value. */
+/** A register: a single value. */
 export class RemoteRegister<T extends Storable<T> = Value> extends Handle {
-  /** The value, undefined when there is none; with concurrent writes the winner. */
+  /** Returns the value, or undefined if there is none. After concurrent writes, returns the winner. */
   async get(options?: ReadOptions): Promise<T | undefined> {
     return (await this.value(options)) as T | undefined;
   }
 
-  /** Every concurrent value, the winner first. */
+  /** Returns all concurrent values, winner first. */
   async conflicts(options?: ReadOptions): Promise<T[]> {
     const answer = await this.read<{ value: Json; conflicts?: readonly Json[] }>(options);
     if (answer === undefined) return [];
@@ -148,7 +154,7 @@ export class RemoteRegister<T extends Storable<T> = Value> extends Handle {
 
 /** An exact counter. */
 export class RemoteCounter extends Handle {
-  /** The sum, 0 for a counter that is not there; beyond ±(2^53 − 1) it is rounded: see `exact`. */
+  /** Returns the sum, or 0 if the counter does not exist. A sum beyond ±(2^53 − 1) is rounded; see `exact`. */
   async get(options?: ReadOptions): Promise<number> {
     return Number(await this.exact(options));
   }
@@ -157,11 +163,11 @@ export class RemoteCounter extends Handle {
     return BigInt((await this.value(options)) as number | bigint);
   }
 
-  /** `amount`: a safe integer of either sign. Resolves to the sum with it, too. */
+  /** Adds a safe integer, positive or negative. The result includes the new sum. */
   async add(amount = 1, options?: WriteOptions): Promise<Written & { readonly value: number | bigint }> {
-    // The node refuses what else is no safe integer; these JSON does not have.
+    // JSON cannot carry these values. The node rejects all other invalid amounts.
     if (!Number.isFinite(amount)) {
-      const text = `a counter adds safe integers, not the ${typeof amount} ${String(amount)}`;
+      const text = `Amount must be a safe integer, not ${typeof amount} ${String(amount)}.`;
       throw new ClientError('InvalidAmount', text, { facts: { amount: String(amount) } });
     }
     const answer = await this.write<Written & { value: Json }>('POST', options, { op: 'add', amount });
@@ -172,13 +178,13 @@ export class RemoteCounter extends Handle {
     return this.add(-amount, options);
   }
 
-  /** Back to 0; concurrent additions survive. */
+  /** Resets the counter to 0. Concurrent additions survive. */
   reset(options?: WriteOptions): Promise<Written> {
     return this.write('DELETE', options);
   }
 }
 
-/** On or off. */
+/** A flag: on or off. */
 export class RemoteFlag extends Handle {
   async get(options?: ReadOptions): Promise<boolean> {
     return (await this.value(options)) as boolean;
@@ -195,7 +201,7 @@ export class RemoteFlag extends Handle {
 
 /** A set of values. */
 export class RemoteSet<T extends Storable<T> = Value> extends Handle {
-  /** All of it; throws `AnswerTooLarge` for one that is better read by `values`. */
+  /** Returns all elements. Throws `AnswerTooLarge` for a large set; use `values` instead. */
   async get(options?: ReadOptions): Promise<T[]> {
     return (await this.value(options)) as T[];
   }
@@ -216,7 +222,7 @@ export class RemoteSet<T extends Storable<T> = Value> extends Handle {
     return this.write('DELETE', options);
   }
 
-  /** The elements, a request for each page of them. */
+  /** Yields the elements. Makes one request per page. */
   async *values({ after, ...options }: ReadOptions & PageOptions<T> = {}): AsyncGenerator<T, void> {
     const cursor = after === undefined ? undefined : JSON.stringify(toJson(after));
     const pages = itemsOf<Json>((query) => this.page(options, query), { ...options, after: cursor });
@@ -224,12 +230,12 @@ export class RemoteSet<T extends Storable<T> = Value> extends Handle {
   }
 }
 
-/** Items in an order that everybody may change. An index is from the end where it is less than 0. */
+/** An ordered list that replicas can edit concurrently. A negative index counts from the end. */
 export class RemoteList<T extends Storable<T> = Value> extends Handle {
-  /** All of it; throws `AnswerTooLarge` for a very long one. */
+  /** Returns all items. Throws `AnswerTooLarge` for a very long list. */
   async get(options?: ReadOptions): Promise<T[]> {
     const value = await this.value(options);
-    // An object where the map has other fields besides, or is not there.
+    // The value is an object if the map also has other fields or does not exist.
     return (Array.isArray(value) ? value : itemsOfFields(new Map(Object.entries(value ?? {})))) as T[];
   }
 
@@ -261,19 +267,19 @@ export class RemoteList<T extends Storable<T> = Value> extends Handle {
   }
 }
 
-/** Named fields, each of any type, maps included. */
+/** A map of named fields. A field can have any type, including map. */
 export class RemoteMap extends Handle {
   field(name: string): RemotePlace {
     const { key, fields } = this.address;
     return new RemotePlace(this.requests, key, [...fields, name]);
   }
 
-  /** Sets a field that is a register. */
+  /** Sets a register field. */
   set<T extends Storable<T>>(name: string, value: T, options?: WriteOptions & TtlOption): Promise<Written> {
     return this.field(name).register<T>().set(value, options);
   }
 
-  /** Reads a field that is a register. */
+  /** Reads a register field. */
   get(name: string, options?: ReadOptions): Promise<Value | undefined> {
     return this.field(name).register().get(options);
   }
@@ -286,12 +292,12 @@ export class RemoteMap extends Handle {
     return this.write('DELETE', options);
   }
 
-  /** All of it as a plain object; throws `AnswerTooLarge` for one that is better read by `entries`. */
+  /** Returns the map as a plain object. Throws `AnswerTooLarge` for a large map; use `entries` instead. */
   async toObject(options?: ReadOptions): Promise<{ [name: string]: Value }> {
     return (await this.value(options)) as { [name: string]: Value };
   }
 
-  /** The fields with their values, an item for each type under a name, a request for each page of them. */
+  /** Yields the fields with their values, one item for each type under a name. Makes one request per page. */
   async *entries(options: ReadOptions & PageOptions = {}): AsyncGenerator<ListedField, void> {
     const pages = itemsOf<ListedField & { value?: Json }>(
       (query) => this.page(options, { ...query, values: true }),
@@ -304,7 +310,7 @@ export class RemoteMap extends Handle {
   }
 }
 
-/** A key, or a field of a map: any type may live there, several at once, each its own. */
+/** A key, or a field of a map. It can hold independent values of several types at once. */
 export class RemotePlace {
   readonly #requests: Requests;
   readonly #address: Address;
@@ -338,7 +344,7 @@ export class RemotePlace {
     return new RemoteList<T>(this.#requests, this.#address, 'map');
   }
 
-  /** What lives here, one for each type; empty when nothing does. */
+  /** Returns the values here, one per type, or an empty array. */
   async things(options?: ReadOptions): Promise<Thing[]> {
     try {
       const answer = await read<{ values: readonly JsonThing[] }>(this.#requests, this.#address, options);
@@ -349,12 +355,12 @@ export class RemotePlace {
     }
   }
 
-  /** Removes what the node has seen here, of every type; concurrent updates survive. */
+  /** Removes the values of all types that the node has seen here. Concurrent updates survive. */
   delete(options?: WriteOptions): Promise<Written> {
     return write(this.#requests, this.#address, 'DELETE', options);
   }
 
-  /** Documents of other libraries that live here. */
+  /** Returns the documents stored here, such as those of Yjs or Automerge. */
   async documents(options?: ReadOptions): Promise<StoredDocument[]> {
     const { key, fields } = this.#address;
     const { r, timeoutMs, signal } = options ?? {};
@@ -365,7 +371,7 @@ export class RemotePlace {
     return items.map(({ value, ...rest }) => ({ ...rest, ...(value !== undefined && { value: fromAnswer(value) }) }));
   }
 
-  /** On which members what is under the whole key is. */
+  /** Reports which members hold everything under the whole key. */
   copies({ signal }: CallOptions = {}): Promise<Copies> {
     return this.#requests.ask<Copies>('GET', `/v1/copies/${keySegment(this.#address.key)}`, { signal });
   }

@@ -1,17 +1,17 @@
-/** What the typed calls are made of: a request for an answer, in a session where there is one, and listings page by page. */
+/** Building blocks of the typed calls: plain requests, session requests and paginated listings. */
 import type { Page } from './shapes.ts';
 import { ClientError, type Query, type Sender, type SendOptions } from './http.ts';
 import { ask } from './waits.ts';
 
 export interface CallOptions {
-  /** Aborted, the call is given up; what a write has done by then stays. */
+  /** Aborts the call. A write that has already been applied is not rolled back. */
   readonly signal?: AbortSignal | undefined;
 }
 
 export interface PageOptions<T = string> {
-  /** Begin behind this one; it need not exist. */
+  /** Start after this item. It need not exist. */
   readonly after?: T | undefined;
-  /** At most so many; default: all. */
+  /** The maximum number of items. Default: all. */
   readonly limit?: number | undefined;
   readonly reverse?: boolean | undefined;
 }
@@ -20,7 +20,7 @@ export interface Requests {
   ask<Answer extends object>(method: string, path: string, options?: SendOptions): Promise<Answer>;
 }
 
-/** Requests that know of nothing but themselves. */
+/** Independent requests, without a session. */
 export class PlainRequests implements Requests {
   readonly #sender: Sender;
 
@@ -34,12 +34,12 @@ export class PlainRequests implements Requests {
 }
 
 const SESSION_HEADER = 'hearsay-session';
-/** The value of the header that begins a session. */
+/** The header value that starts a session. */
 const NEW = 'new';
 
 /**
- * Requests that each know of those before: a node answers once it has what the session has seen and written. One at a
- * time: two answers at once would each have a token without what the other one saw.
+ * Requests in a session. A node responds once it has everything that the session has read and written. Requests run one
+ * at a time, because two concurrent responses would each carry a token that misses what the other saw.
  */
 export class SessionRequests implements Requests {
   readonly #sender: Sender;
@@ -62,7 +62,7 @@ export class SessionRequests implements Requests {
   }
 
   async #ask<Answer extends object>(method: string, path: string, options: SendOptions): Promise<Answer> {
-    // Only what reads and writes keys knows of sessions.
+    // Only the key and document routes support sessions.
     const headers = /^\/v1\/(keys|documents)\//.test(path) ? { [SESSION_HEADER]: this.#token ?? NEW } : {};
     try {
       const answer = await ask<Answer>(this.#sender, method, path, {
@@ -72,7 +72,7 @@ export class SessionRequests implements Requests {
       this.#keep(answer);
       return answer.json;
     } catch (error) {
-      // A write that too few members have in time stands, and what comes next has to see it.
+      // A write that misses its quorum is not rolled back, so later requests must see it.
       if (error instanceof ClientError) this.#keep(error);
       throw error;
     }
@@ -83,10 +83,10 @@ export class SessionRequests implements Requests {
   }
 }
 
-/** The most that one request gives. */
+/** The largest page that the node returns. */
 const PAGE_LIMIT_MAX = 1_000;
 
-/** The pages of a listing, from where `after` says to its end, with the cursor behind each. */
+/** Yields the pages of a listing from `after` to the end, each with its cursor. */
 export async function* pagesOf<Item>(
   ask: (query: Query) => Promise<Page<Item>>,
   { after, limit = Number.POSITIVE_INFINITY, reverse }: PageOptions,
@@ -102,7 +102,7 @@ export async function* pagesOf<Item>(
   }
 }
 
-/** The items of a listing. `nameOf`: items of one name count once for the limit, as they do for the node. */
+/** Yields the items of a listing. Items with the same `nameOf` count once towards the limit, as they do on the node. */
 export async function* itemsOf<Item>(
   ask: (query: Query) => Promise<Page<Item>>,
   options: PageOptions,

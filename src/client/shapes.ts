@@ -1,36 +1,36 @@
 /**
- * What the node answers, as types: the shapes that docs/reference/HTTP.md promises. Written down here and not taken from the store,
- * whose declarations need Node's; a test holds the two together.
+ * Types of the responses specified in docs/reference/HTTP.md. They are not imported from the store, because its
+ * declarations depend on Node's. A test keeps the two consistent.
  */
 import type { Value } from '../../crdts/value.ts';
 
 export type TypeName = 'register' | 'counter' | 'flag' | 'flag-disable-wins' | 'set' | 'set-remove-wins' | 'map';
 
-/** How many members, this one included. */
+/** A number of members, including the node that receives the request. */
 export type Level = 'one' | 'two' | 'three' | 'quorum' | 'all' | number;
 
-/** What a write was. */
+/** The result of a write. */
 export interface Written {
-  /** The names of its events, none when there was nothing to do. */
+  /** The ids of its events. Empty if the write changed nothing. */
   readonly dots: readonly string[];
-  /** Ids of the members that have it; only where `w` was asked for. */
+  /** Ids of the members that acknowledged the write. Present only if `w` was set. */
   readonly acknowledged?: readonly string[];
 }
 
-/** What lives at a place, as one type. */
+/** The value of one type at a place. */
 export interface Thing {
   readonly type: TypeName;
   readonly value: Value;
-  /** Of a register with several concurrent values: all of them, the winner first. */
+  /** All concurrent values of a register, winner first. Present only if there are several. */
   readonly conflicts?: readonly Value[];
 }
 
 export interface ListedKey {
   readonly key: string;
   readonly type: TypeName;
-  /** Absent where it was not asked for, or is too large for one answer. */
+  /** Absent if values were not requested or this one is too large for a response. */
   readonly value?: Value;
-  /** The disk of the node has damaged some of it. */
+  /** Part of the value is corrupt on the node's disk. */
   readonly isDamaged?: true;
 }
 
@@ -41,7 +41,7 @@ export interface ListedField {
   readonly isDamaged?: true;
 }
 
-/** `next`, where it is not null, is the `after` of the next page. */
+/** `next` is the `after` of the next page, or null on the last page. */
 export interface Page<Item> {
   readonly items: readonly Item[];
   readonly next: string | null;
@@ -59,11 +59,11 @@ export interface StoredDocument {
   readonly kind: string;
   readonly bytes: number;
   readonly chunks: number;
-  /** Wall time of its last change. */
+  /** Wall-clock time of the last change. */
   readonly changedMs: number;
-  /** Where it is nothing but a text, and the node has its library. */
+  /** Present if the document contains only one text and the node has its library. */
   readonly text?: string;
-  /** All that is in it, by name, where the node has its library. */
+  /** The contents by name. Present if the node has the document's library. */
   readonly value?: Value;
 }
 
@@ -86,7 +86,7 @@ export interface Member {
   readonly node: string;
   readonly name: string;
   readonly role: 'member' | 'leaf';
-  /** How often it has said anew that it is there. */
+  /** The version of the member's entry. Only the member itself increases it. */
   readonly incarnation: number;
   readonly status: 'joining' | 'up' | 'leaving' | 'left' | 'removed';
   readonly addresses: readonly string[];
@@ -95,7 +95,7 @@ export interface Member {
   readonly peer: Peer | null;
 }
 
-/** What the node that was asked sees of another member. */
+/** Another member, as seen from the node that responded. */
 export interface Peer {
   readonly state: string | null;
   readonly phi: number | null;
@@ -122,12 +122,12 @@ export interface Target {
   readonly addresses: readonly string[];
   readonly failures: number;
   readonly lastError: string | null;
-  /** Why it will not come about until people change something. Of a node from before 0.2.0 it is missing. */
+  /** Why the connection cannot succeed until an operator intervenes. Nodes before 0.2.0 omit it. */
   readonly refusal?: string | null;
   readonly nextAttemptMs: number | null;
 }
 
-/** `GET /v1/status`. The node tells more than is named here; docs/reference/HTTP.md has it. */
+/** The response of `GET /v1/status`. It has more fields than are declared here; see docs/reference/HTTP.md. */
 export interface Status {
   readonly cluster: string | null;
   readonly node: string;
@@ -139,7 +139,7 @@ export interface Status {
   readonly actors: number;
   readonly hasResidue: boolean;
   readonly wentBack: boolean;
-  /** What is wrong with a wall clock, or was within the last day. Older nodes leave it out. */
+  /** A wall-clock problem that is current or occurred within the last day. Older nodes omit it. */
   readonly clockTrouble?: {
     readonly kind: 'unset' | 'set back' | 'future writes';
     readonly offsetMs: number | null;
@@ -148,10 +148,13 @@ export interface Status {
   readonly isReturning: boolean;
   readonly isRemoved: boolean;
   readonly blockedBy: readonly string[];
-  /** null: no node runs there, a directory is looked into. */
+  /** Null for a read-only view of a directory, where no node is running. */
   readonly sync: string | null;
   readonly links: readonly Link[];
-  /** Of a leaf: writes that no member is known to have, members that have all, and since when none is connected. */
+  /**
+   * Present on a leaf: the writes that no member is known to have, the members that have all writes, and since when no
+   * member has been connected.
+   */
   readonly leaf?: { readonly onlyHere: number; readonly savedOn: number; readonly offlineSinceMs: number | null };
   readonly counts: Readonly<Record<string, number>>;
   readonly state: string;
@@ -175,25 +178,25 @@ export interface Status {
   readonly refused: Readonly<Partial<Record<string, number>>>;
 }
 
-/** One thing as an export has it: a register, counter or flag, or one element of a set. */
+/** One item of an export: a register, a counter, a flag or one element of a set. */
 export interface ExportedItem {
   readonly key: string;
-  /** The way through maps. */
+  /** The path through nested maps. */
   readonly fields?: readonly string[] | undefined;
   readonly type: Exclude<TypeName, 'map'>;
-  /** Of a set. */
+  /** The element. Sets only. */
   readonly element?: Value | undefined;
-  /** Of a register its value, of a counter its sum; a flag and an element are there or not. */
+  /** A register's value or a counter's sum. Flags and set elements need none: they are either present or not. */
   readonly value?: Value | undefined;
-  /** The wall time at which its time to live ends. */
+  /** Wall-clock time at which the item expires. */
   readonly expiresMs?: number | undefined;
 }
 
 export interface ImportResult {
   readonly written: number;
-  /** They were so already. */
+  /** Items that already matched. */
   readonly unchanged: number;
-  /** Their time to live is over. */
+  /** Items that had already expired. */
   readonly expired: number;
 }
 
@@ -210,7 +213,7 @@ export interface ListedToken {
 }
 
 export interface MadeToken {
-  /** The secret; it is not told again. */
+  /** The secret. It cannot be retrieved again. */
   readonly token: string;
   readonly id: string;
   readonly name: string;

@@ -1,36 +1,37 @@
 /**
- * Long waits: for copies on other members, for a session, for a node that leaves.
+ * Long waits: for a quorum, for a session, or for a node to leave.
  *
- * No answer may be silent for too long. `fetch` in Node and Bun gives up after 300 s, proxies after a minute or so, and the client
- * then sees `Unreachable` of a write that stands; whoever repeats an addition after that counts twice. So a wait that is longer
- * than `waitMaxMs` is asked for in pieces:
+ * A response must not take too long to start. `fetch` in Node and Bun gives up after 300 s, and proxies after about a
+ * minute. The client would then report `Unreachable` for a write that succeeded, and a retried addition would count
+ * twice. A wait longer than `waitMaxMs` is therefore split into several requests:
  *
  *     PUT …?w=all&timeoutMs=240000   idempotency-key: K   ──▶ QuorumNotReached, after 240 s
- *     PUT …?w=all&timeoutMs=240000   idempotency-key: K   ──▶ does nothing, and waits for the copies of the first
- *     …                                                   ──▶ the receipt of the first; or the last refusal, after `timeoutMs` in all
+ *     PUT …?w=all&timeoutMs=240000   idempotency-key: K   ──▶ writes nothing; waits for the first write's quorum
+ *     …                                                   ──▶ the first write's receipt, or the last error after `timeoutMs`
  *
- * Every node that speaks `/v1` knows this. The key is the caller's, or one of its own. Operations are remembered for 10 minutes,
- * the longest wait that a write may have.
+ * This works with every `/v1` node. The idempotency key is the caller's or a generated one. Nodes remember keys for 10
+ * minutes, which is the longest timeout of a write.
  */
 import { ClientError, type Sender, type SendOptions } from './http.ts';
 
 /** Below the 300 s of `fetch`, with time for the answer to arrive. */
 const WAIT_MAX_MS = 240_000;
 
-/** Where an answer says that the time is over. */
+/** Error codes that mean that the wait timed out. */
 const TIME_IS_OVER: ReadonlySet<string> = new Set(['QuorumNotReached', 'Timeout', 'LeaveFailed']);
 
 const OPERATION_HEADER = 'idempotency-key';
 
 /**
- * Names that a node takes in 10 minutes (src/quorum/operations.ts). ⚑ try-once: of what it calls `Overloaded`, this alone says for sure that nothing
- * was written: it says so too when it has written, and too many wait for copies.
+ * The most idempotency keys that a node accepts in 10 minutes (src/quorum/operations.ts). ⚑ try-once: only an
+ * `Overloaded` error with this limit guarantees that nothing was written. The node also returns `Overloaded` after a
+ * write, if too many requests are waiting for a quorum.
  */
 const NAMES_MAX = 100_000;
 
 type Answered<Answer> = Promise<{ readonly json: Answer; readonly headers: { get(name: string): string | null } }>;
 
-/** As `sender.ask`, however long the node was told to wait. */
+/** Like `sender.ask`, but supports a `timeoutMs` of any length. */
 export async function ask<Answer extends object>(
   sender: Sender,
   method: string,
@@ -39,7 +40,7 @@ export async function ask<Answer extends object>(
 ): Answered<Answer> {
   const waitMaxMs = Math.max(1, sender.options.waitMaxMs ?? WAIT_MAX_MS);
   const timeoutMs = timeoutOf(path, options);
-  // What is no number the node refuses.
+  // NaN also takes this path, and the node rejects it.
   if (timeoutMs === undefined || !(timeoutMs > waitMaxMs)) return sender.ask<Answer>(method, path, options);
   const isWrite = path.startsWith('/v1/keys/') && method !== 'GET' && method !== 'HEAD';
   const isNamed = options.headers?.[OPERATION_HEADER] !== undefined;
@@ -53,11 +54,12 @@ export async function ask<Answer extends object>(
     } catch (error) {
       if (!(error instanceof ClientError)) throw error;
       const { code, facts } = error;
-      // Whoever writes more than can be named is served as ever, and waits less long. So is who removes more than one batch takes.
+      // If the node has no room for another key, or a removal exceeds one batch, retry without a key and wait only
+      // once.
       const cannotBeNamed = code === 'BatchTooLarge' || (code === 'Overloaded' && facts?.['limit'] === NAMES_MAX);
       if (refusal === undefined && cannotBeNamed && !isNamed)
         return sender.ask<Answer>(method, path, withTimeout(options, pieceMs));
-      // What is refused sooner is refused for another reason. Of a write that stands, that it stands is what matters.
+      // An early error is not a timeout. If the write was already applied, report the quorum error, which says so.
       const hasWaited = TIME_IS_OVER.has(code) && performance.now() - beganMs >= 0.9 * pieceMs;
       if (!hasWaited) throw isWrite && refusal?.code === 'QuorumNotReached' ? refusal : error;
       refusal = error;
@@ -66,7 +68,7 @@ export async function ask<Answer extends object>(
   throw refusal;
 }
 
-/** What the node is told of how long it may wait: in the query, or, of a node that leaves, in the body. */
+/** Returns the request's `timeoutMs`. It is in the body for `/v1/leave`, and otherwise in the query. */
 function timeoutOf(path: string, { query, body }: SendOptions): number | undefined {
   const told = path === '/v1/leave' ? (body as { timeoutMs?: unknown } | undefined) : query;
   const timeoutMs = told?.timeoutMs;
@@ -83,6 +85,6 @@ function withTimeout({ query, body, ...options }: SendOptions, timeoutMs: number
   };
 }
 
-/** `randomUUID` is only there for pages that came over https. */
+/** Browsers provide `randomUUID` only in secure contexts. */
 const newName = (): string =>
   Array.from(crypto.getRandomValues(new Uint8Array(16)), (byte) => byte.toString(16).padStart(2, '0')).join('');

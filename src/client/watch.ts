@@ -1,13 +1,12 @@
 /**
- * Watching from afar: changes as they come, over server-sent events or a WebSocket, and on from the last one seen when the
- * connection breaks.
+ * Watches a remote node over server-sent events or a WebSocket, and resumes from the last change after a disconnect.
  *
- *     connect ──▶ items ──▶ broken, silent, or more than was read ──▶ pause (1 s … 30 s) ──▶ connect, behind the last clock
- *        └──▶ refused: thrown
+ *     connect ──▶ items ──▶ disconnected, idle or buffer full ──▶ pause (1 s … 30 s) ──▶ connect with the last clock
+ *        └──▶ rejected: throw
  *
- * The position moves as items are handed out, so that nothing is skipped which the reader has not got; a few may come
- * twice, as in docs/reference/HTTP.md. An event stream is read no faster than its reader reads. A browser's WebSocket cannot be held
- * back: what is received and not read has a limit, and behind it the connection is given up and resumed.
+ * The position advances as items are yielded, so the reader misses nothing. A few items may arrive twice
+ * (docs/reference/HTTP.md). An event stream is read only as fast as the reader consumes it. A browser's WebSocket has
+ * no backpressure, so unread messages are limited. At the limit, the client closes the connection and resumes later.
  */
 import { fromAnswer, type Json } from '../http/json.ts';
 import type { Value } from '../../crdts/value.ts';
@@ -15,26 +14,29 @@ import type { TypeName } from './shapes.ts';
 import { eventsOf, type ServerEvent } from './events.ts';
 import { ClientError, parseObject, type Query, type Sender } from './http.ts';
 
-/** The newest state of one thing that changed. */
+/** The latest state of one changed value. */
 export interface Change {
   readonly event: 'change';
   readonly key: string;
-  /** The fields on the way through maps, outermost first. */
+  /** The path through nested maps, outermost field first. */
   readonly fields: readonly string[];
   readonly type: Exclude<TypeName, 'map'>;
-  /** Of sets: which element. */
+  /** The element that changed. Sets only. */
   readonly element?: Value;
-  /** False where it was deleted, removed or expired. */
+  /** False if the value was deleted, removed or expired. */
   readonly isPresent: boolean;
-  /** A register's value, a counter's sum, true for what is on; absent where nothing is present, and for elements. */
+  /**
+   * A register's value, a counter's sum, or true for an enabled flag. Absent for set elements and if nothing is
+   * present.
+   */
   readonly value?: Value;
-  /** The disk of the node has damaged it: of what is there, no value is known. */
+  /** The value is corrupt on the node's disk and cannot be read. */
   readonly isDamaged?: true;
-  /** Where to go on behind it, as `since`; not every item has one. */
+  /** Pass it as `since` to resume after this item. Not every item has one. */
   readonly clock?: string;
 }
 
-/** Between the two, everything that is there; what is not among it is not there any more. */
+/** The two markers enclose a full listing. Anything missing from the listing has been removed. */
 export interface ListingMark {
   readonly event: 'listing-begins' | 'listing-ends';
   readonly clock?: string;
@@ -42,26 +44,26 @@ export interface ListingMark {
 
 export type WatchItem = Change | ListingMark;
 
-/** A connection that ended, and is tried again. */
+/** A connection that ended and will be retried. */
 export interface Interruption {
-  /** null: the node has ended it. */
+  /** Null if the connection ended without an error. */
   readonly error: ClientError | null;
   readonly retryMs: number;
-  /** Where it goes on; undefined: nothing is known, and what changes meanwhile is missed. */
+  /** The position to resume from. If undefined, changes made before the reconnect are missed. */
   readonly since: string | undefined;
 }
 
 export interface WatchOptions {
-  /** The `clock` of an item, to go on behind it, or `start` for everything there is first. Default: from now on. */
+  /** The `clock` of an item to resume after, or `start` to list all existing data first. Default: from now on. */
   readonly since?: string | undefined;
-  /** Default `events`. Both tell the same. */
+  /** Default: `events`. Both transports deliver the same items. */
   readonly transport?: 'events' | 'websocket' | undefined;
-  /** Aborted, the watch ends. */
+  /** Ends the watch. */
   readonly signal?: AbortSignal | undefined;
   readonly interrupted?: ((interruption: Interruption) => void) | undefined;
 }
 
-/** What is needed of `WebSocket`. */
+/** The part of `WebSocket` that the client uses. */
 export interface Socket {
   onopen: ((event: never) => unknown) | null;
   onmessage: ((event: never) => unknown) | null;
@@ -81,7 +83,7 @@ const BEARER = 'hearsay.bearer.';
 const SILENCE_MS = 45_000;
 const RETRY_MS = 1_000;
 const RETRY_MS_MAX = 30_000;
-/** Messages, and characters in them, that came over a WebSocket and were not read yet. */
+/** Limits on unread WebSocket messages, by count and by total characters. */
 const UNREAD_MAX = 4_096;
 const UNREAD_CHARACTERS_MAX = 32 * 2 ** 20;
 
@@ -111,14 +113,14 @@ export async function* watch(
         }
       } catch (error) {
         if (stopping.signal.aborted) return;
-        // A node that was there a moment ago may come back; one that refuses will refuse again.
+        // A node that was just reachable may come back, but a rejected request would be rejected again.
         if (!hasBegun || !isPassing(error)) throw error;
         failure = error;
       }
       if (stopping.signal.aborted) return;
       const retryMs = Math.min(RETRY_MS_MAX, RETRY_MS * 2 ** failures++);
       interrupted?.({ error: failure, retryMs, since: position });
-      // Not all watchers of a node that went away come back at the same moment.
+      // Add jitter, so that a node's watchers do not all reconnect at once.
       await pause(retryMs * (0.75 + Math.random() / 2), stopping.signal);
     }
   } finally {
@@ -129,7 +131,7 @@ export async function* watch(
 const isPassing = (error: unknown): error is ClientError =>
   error instanceof ClientError && (error.code === 'Unreachable' || (error.status ?? 0) >= 500);
 
-/** undefined for what later versions may tell beside. */
+/** Returns undefined for other events, which later versions may add. */
 function itemOf({ event, data, id }: ServerEvent): WatchItem | undefined {
   const clock = id === undefined ? {} : { clock: id };
   if (event === 'listing-begins' || event === 'listing-ends') return { event, ...clock };
@@ -165,7 +167,7 @@ function overSocket(sender: Sender, query: Query, given: SocketClass | undefined
   if (socketClass === undefined) {
     throw new ClientError(
       'DependencyMissing',
-      'there is no WebSocket here: pass one as an option, such as that of the package ws, or watch with server-sent events',
+      'WebSocket is unavailable. Pass the WebSocket option, such as from the ws package, or use server-sent events.',
     );
   }
   return async (since, signal) => {
@@ -174,16 +176,16 @@ function overSocket(sender: Sender, query: Query, given: SocketClass | undefined
     const inbox = new Inbox(new socketClass(url, protocols), signal);
     if (await inbox.opened) return inbox.events();
     signal.throwIfAborted();
-    // What answered the upgrade is nothing a page may see; asked without one, the node says why.
+    // A page cannot see the response to a failed upgrade. Repeat the request without the upgrade to get the error.
     const { chunks } = await sender.open('GET', PATH, { query: { ...query, since }, signal });
     await chunks.return();
-    throw sender.unreachable('it answers, but WebSockets do not get through');
+    throw sender.unreachable('HTTP works, but WebSockets are blocked');
   };
 }
 
-/** What has come and was not read yet. */
+/** A queue of WebSocket messages that have not been read yet. */
 class Inbox {
-  /** False: it never stood. */
+  /** Resolves to false if the connection never opened. */
   readonly opened: Promise<boolean>;
   readonly #socket: Socket;
   readonly #signal: AbortSignal;
@@ -237,7 +239,7 @@ class Inbox {
     this.#unread.push(data);
     this.#unreadCharacters += data.length;
     this.#wake();
-    // What is here is read first; the rest is asked for again, from behind it.
+    // The reader drains the queue first. The watch then resumes after the last queued message.
     if (this.#unread.length >= UNREAD_MAX || this.#unreadCharacters > UNREAD_CHARACTERS_MAX) this.#end();
   }
 
@@ -253,7 +255,7 @@ class Inbox {
     this.#signal.removeEventListener('abort', this.#leave);
     this.#socket.onclose = null;
     this.#socket.onmessage = null;
-    // Closing one that does not stand yet is an error of its own, of which nobody needs to hear.
+    // Closing a socket that is still connecting raises an error, which is irrelevant here.
     this.#socket.onerror = () => {};
     this.#socket.close();
     this.#settle(false);
@@ -275,7 +277,7 @@ function messageOf(text: string): ServerEvent | undefined {
 
 // ---------------------------------------------------------------- time
 
-/** A signal that is aborted with the first of several. */
+/** Returns a signal that is aborted when any of `signals` is. */
 function joined(signals: readonly (AbortSignal | undefined)[]): { signal: AbortSignal; end: () => void } {
   const controller = new AbortController();
   const given = signals.filter((signal) => signal !== undefined);
