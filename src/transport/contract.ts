@@ -1,83 +1,83 @@
 /**
- * What a node needs of a network: connections that deliver whole binary messages, in order, or end.
+ * The transport interface: connections that deliver whole binary messages in order, or close.
  *
- * There is no loss and no repetition to be handled above: a connection that cannot keep its promise (a full buffer, a
- * message that is none) is closed instead, and says why. What is not promised: that a message sent right before a close
- * arrives, or that a dead peer is noticed soon. Whoever uses a connection asks for signs of life itself.
+ * Higher layers never see lost or duplicated messages. A connection that cannot keep this guarantee (full buffer,
+ * invalid message) closes with a reason. Two things are not guaranteed: a message sent just before a close may not
+ * arrive, and a dead peer may go unnoticed. Callers send their own heartbeats.
  *
- * Written once as tests in test/transport/transport.contract.ts, and run over each implementation.
+ * test/transport/transport.contract.ts tests this contract against every implementation.
  */
 import { HearsayError } from '../../crdts/error.ts';
 import { FRAME_BYTES_MAX, WINDOW_BYTES_MAX } from '../protocol/messages.ts';
 
-/** The largest message: a frame of the protocol, and a little for additions of a later version, and for a seal. */
+/** The largest message: a protocol frame, plus room for encryption overhead and for fields of later versions. */
 export const MESSAGE_BYTES_MAX = FRAME_BYTES_MAX + 1024;
 
 /**
- * Bytes that may wait in a connection for its other end. The replica keeps to `WINDOW_BYTES_MAX` of records by itself; four
- * times that leaves room for clocks and heartbeats. Smaller closes healthy connections, larger lets a peer that has
- * stopped reading cost more memory.
+ * The send buffer limit of a connection. The replica keeps at most `WINDOW_BYTES_MAX` of records in flight, and four
+ * times that leaves room for clocks and heartbeats. A smaller limit would close healthy connections. A larger one would
+ * let a stalled peer hold more memory.
  */
 export const BUFFER_BYTES_MAX = 4 * WINDOW_BYTES_MAX;
 
-/** The name of what is spoken over a connection; another major version has another. */
+/** The WebSocket sub-protocol. Each major version has its own. */
 export const SUBPROTOCOL = 'hearsay.1';
 
-/** Where a server takes connections. */
+/** The path at which a server accepts connections. */
 export const SYNC_PATH = '/v1/sync';
 
-/** Why a connection ended, where its other end did not say so itself. */
+/** Close codes that the transport itself reports. */
 export type CloseCode =
-  /** It broke, or the other end closed it without a word. */
+  /** The connection broke, or the peer closed it without a reason. */
   | 'Lost'
-  /** The other end sent something that is no binary message of at most `MESSAGE_BYTES_MAX` bytes. */
+  /** The peer sent something other than a binary message of at most `MESSAGE_BYTES_MAX` bytes. */
   | 'BadMessage'
-  /** The other end takes messages more slowly than they are sent: more than `bufferBytesMax` wait. */
+  /** Slow consumer: more than `bufferBytesMax` bytes are queued for the peer. */
   | 'TooSlow'
   /** Too many connections, or the server is closing. */
   | 'Refused';
 
 /**
- * One end of a connection that is open in both directions. Whoever receives it sets `onMessage` and `onClose` before it
- * returns to the event loop; nothing is delivered until then.
+ * One end of a bidirectional connection. The code that receives it must set `onMessage` and `onClose` before returning
+ * to the event loop. Nothing is delivered before then.
  */
 export interface Connection {
-  /** Where the other end is, for people. */
+  /** The peer's address, for display. */
   readonly remote: string;
-  /** Bytes handed to `send` that wait for the other end to take them. */
+  /** Bytes passed to `send` that are still queued. */
   readonly bufferedBytes: number;
   /**
-   * Called with each message, never inside a call of `send` or `close`, and not after `close`. The bytes may be kept, and
-   * may not be changed.
+   * Called with each message, never from within `send` or `close`, and never after `close`. The callback may keep the
+   * bytes but must not modify them.
    */
   onMessage: (bytes: Uint8Array) => void;
-  /** Called when bytes have arrived that complete no message yet. A page's WebSocket cannot tell, and never calls it. */
+  /** Called when part of a message arrives. A browser's WebSocket cannot detect this and never calls it. */
   onProgress?: (() => void) | undefined;
   /**
-   * Called once, when the connection has ended, whoever ended it; never inside a call of `send` or `close`. `code` is what
-   * the other end (or this one) gave to `close`, or a `CloseCode`.
+   * Called once when either side ends the connection, never from within `send` or `close`. `code` is the code that
+   * either side passed to `close`, or a `CloseCode`.
    */
   onClose: (code: string, reason: string) => void;
-  /** Sends one message after all before it; takes over `bytes`. Nothing happens once the connection is closed. */
+  /** Sends a message, in order. Takes ownership of `bytes`. Does nothing once the connection is closed. */
   send(bytes: Uint8Array): void;
   /**
-   * Ends the connection after the messages sent before. `code`: letters and digits, at most 40; `reason`: for people, cut
-   * off where it does not fit. Idempotent.
+   * Closes the connection after the messages already sent. `code` is at most 40 letters and digits. `reason` is
+   * human-readable and is truncated if necessary. Idempotent.
    */
   close(code: string, reason: string): void;
 }
 
-/** An attempt to connect, under way or over. */
+/** A connection attempt. */
 export interface Dial {
-  /** Gives up; neither callback is called any more. A connection that was made already stays. Idempotent. */
+  /** Cancels the attempt, after which neither callback runs. An established connection stays open. Idempotent. */
   cancel(): void;
 }
 
-/** Tries once to connect to `url`. Calls one of the two, once, and not before it has returned. */
+/** Makes one attempt to connect to `url`. Calls exactly one of the callbacks, asynchronously. */
 export type DialOnce = (url: string, opened: (connection: Connection) => void, failed: (error: Error) => void) => Dial;
 
-/** For `send`: what is to be sent was made here, so this is no peer's fault. */
+/** The error for an oversized `send`. This node built the message, so it is a bug and not the peer's fault. */
 export function messageTooLong(bytes: Uint8Array, limit = MESSAGE_BYTES_MAX): HearsayError {
-  const text = `a message of ${bytes.length} bytes was to be sent, and ${limit} is the most: a bug of hearsay`;
+  const text = `Message of ${bytes.length} bytes exceeds the limit of ${limit}. This is a bug in hearsay.`;
   return new HearsayError('MessageTooLong', text, { bytes: bytes.length, limit });
 }

@@ -1,15 +1,15 @@
 /**
- * How the messages of the handshake (seal.ts) are laid out; docs/internals/PROTOCOL.md has them as a table. Nothing of a message is read but
- * lengths and numbers in fixed places, until its seal has opened.
+ * The layout of the handshake messages (seal.ts), tabulated in docs/internals/PROTOCOL.md. Until a message is
+ * authenticated, only lengths and numbers at fixed offsets are read from it.
  */
 import { type Primitives, TAG_BYTES } from '../auth/primitives.ts';
 import { EPHEMERAL_BYTES } from './noise.ts';
 
-/** Versions of the handshake and of the frames that this build speaks. */
+/** The handshake and frame versions that this build supports. */
 export const VERSION_MIN = 1;
 export const VERSION_MAX = 1;
 
-/** `hsl` begins every message of the handshake; no message of the protocol begins so, which are arrays of msgpack. */
+/** Every handshake message begins with `hsl`. Protocol messages are msgpack arrays and never do. */
 export const MAGIC = Uint8Array.of(0x68, 0x73, 0x6c);
 export const CHALLENGE = 0;
 export const PROOF = 1;
@@ -19,9 +19,9 @@ export const HEAD_BYTES = MAGIC.length + 1;
 export const NONCE_BYTES = 32;
 export const HINT_BYTES = 8;
 export const NODE_BYTES = 16;
-/** head · versions · nonce · hint of the key · hint of the cluster */
+/** head · versions · nonce · key hint · cluster hint */
 export const CHALLENGE_BYTES = HEAD_BYTES + 2 + NONCE_BYTES + 2 * HINT_BYTES;
-/** head · versions · version · kind · length of the claims; then the claims, and what is sealed */
+/** head · versions · version · kind · claims length; then the claims and the sealed part */
 export const KIND_AT = HEAD_BYTES + 2 + 1;
 export const CLAIMS_LENGTH_AT = KIND_AT + 1;
 export const PROOF_OPEN_BYTES = CLAIMS_LENGTH_AT + 2;
@@ -31,25 +31,25 @@ export const ANSWER_BYTES = HEAD_BYTES + EPHEMERAL_BYTES + NODE_BYTES + 1 + TAG_
 export const MEMBER = 0;
 export const LEAF = 1;
 
-/** What a listener makes of a token that was proven: its place in the list crosses the wire. */
+/** The listener's decision on a valid proof. Its index in this list is sent on the wire. */
 export const LIVENESS_STATES = ['Welcome', 'TokenExpired', 'TokenRevoked', 'InvalidToken'] as const;
 
-/** Of a cluster that has no id yet. */
+/** The hint for a cluster that has no id yet. */
 export const NO_HINT = new Uint8Array(HINT_BYTES);
 
-/** Tells those who know `what` that it is meant, for this nonce, and tells others nothing. */
+/** Returns a hint that a peer can check if it knows `what`. It is bound to the nonce and reveals nothing to others. */
 export const hint = (primitives: Primitives, what: Uint8Array, nonce: Uint8Array): Uint8Array =>
   primitives.hmac(what, nonce).subarray(0, HINT_BYTES);
 
 export const isPart = (bytes: Uint8Array, part: number): boolean =>
   bytes.length >= HEAD_BYTES && MAGIC.every((byte, i) => bytes[i] === byte) && bytes[MAGIC.length] === part;
 
-/** An array of msgpack: a node without a key says hello. */
+/** Detects a msgpack array, which is the hello of a node without a key. */
 export function looksUnsealed([first = 0]: Uint8Array): boolean {
   return (first >= 0x90 && first <= 0x9f) || first === 0xdc || first === 0xdd;
 }
 
-/** The greatest that both speak. */
+/** Returns the highest version that both sides support, or undefined if there is none. */
 export function versionOf(versionMin: number, versionMax: number): number | undefined {
   const version = Math.min(versionMax, VERSION_MAX);
   return version >= Math.max(versionMin, VERSION_MIN) ? version : undefined;

@@ -1,14 +1,14 @@
 /**
- * A handshake (seal.ts) as either side goes through it: one message after the other, for a limited time, to a sealed connection
- * or to one of the codes that say why there is none.
+ * The handshake logic (seal.ts) that both sides share. It expects one message at a time, enforces a timeout, and ends
+ * in a sealed connection or an error code.
  */
 import { HearsayError } from '../../crdts/error.ts';
 import type { Connection } from './contract.ts';
 
-/** ms from the open connection to the end of the handshake: two round trips of 5 s, and as much again. Arriving bytes do not extend it. */
+/** The total time allowed for a handshake: twice two round trips of 5 s. Incoming bytes do not extend it. */
 const HANDSHAKE_TIMEOUT_MS = 20_000;
 
-/** One message after the other, for a limited time, to one end: `finish`, `refuse` or `abandon`. */
+/** One handshake. It ends with exactly one of `finish`, `refuse` or `abandon`. */
 export class Handshake {
   readonly #connection: Connection;
   readonly #refused: (error: HearsayError, code: HandshakeCode) => void;
@@ -30,7 +30,7 @@ export class Handshake {
     this.#connection.send(bytes);
   }
 
-  /** The next message, and only one: whoever wants another asks again. */
+  /** Waits for exactly one message. Call it again for the next. */
   expect(next: (bytes: Uint8Array) => void): void {
     this.#connection.onMessage = (bytes) => {
       this.#connection.onMessage = () => this.refuse('Malformed');
@@ -38,22 +38,22 @@ export class Handshake {
     };
   }
 
-  /** It has worked; the connection's callbacks are free. */
+  /** Marks the handshake as successful. The caller may then replace the connection's callbacks. */
   finish(): void {
     this.#isOver = true;
     clearTimeout(this.#timer);
   }
 
-  /** `told`: the code for the other end. */
+  /** Fails the handshake. `told` is the code sent to the peer. */
   refuse(code: HandshakeCode, told: HandshakeCode = code): void {
     if (this.#isOver) return;
     this.finish();
-    // No text: a stranger learns the code, and that is all there is to know.
+    // Send no reason text. An unauthenticated peer gets only the code.
     this.#connection.close(told, '');
     this.#refused(handshakeError(code, this.#connection.remote), code);
   }
 
-  /** Ends it without a word to whoever began it. */
+  /** Cancels the handshake without calling `refused`. */
   abandon(): void {
     if (this.#isOver) return;
     this.finish();
@@ -68,31 +68,31 @@ export class Handshake {
   }
 }
 
-/** Why there is no sealed connection. */
+/** Why a handshake failed. */
 export type HandshakeCode =
-  /** The peer knows another key, or this token is not of its cluster. */
+  /** The peer has a different key, or the token is not from its cluster. */
   | 'WrongKey'
   /** The peer belongs to another cluster. */
   | 'ClusterMismatch'
   /** The peer has a cluster key, and this node has none. */
   | 'KeyRequired'
-  /** The peer has none, and this node has one. */
+  /** This node has a cluster key, and the peer has none. */
   | 'KeyUnexpected'
   /** No version in common. */
   | 'VersionMismatch'
   | 'TokenExpired'
   | 'TokenRevoked'
-  /** The token was proven, and its claims are of a later version. */
+  /** The token is authentic, but its claims are from a later version. */
   | 'InvalidToken'
   | 'HandshakeTimeout'
-  /** What came is no message of a handshake. */
+  /** The peer sent something that is not a handshake message. */
   | 'Malformed'
-  /** Too many handshakes are under way, or the peer said so. */
+  /** This node or the peer has too many handshakes in progress. */
   | 'Refused'
   /** The connection broke. */
   | 'Lost';
 
-/** What an end of the connection may say in the open about why it gives up; only to find a better text for it. */
+/** Close codes accepted from the peer. They are not authenticated and are used only to report a better error. */
 const SAID: ReadonlySet<string> = new Set<HandshakeCode>([
   'WrongKey',
   'ClusterMismatch',
@@ -104,27 +104,26 @@ const SAID: ReadonlySet<string> = new Set<HandshakeCode>([
   'Refused',
 ]);
 
-/** What the other end is told, where that is not what this one is. */
+/** The code sent to the peer, where it differs from the local code. */
 export const TOLD: Readonly<Partial<Record<HandshakeCode, HandshakeCode>>> = {
   KeyUnexpected: 'KeyRequired',
   KeyRequired: 'KeyUnexpected',
 };
 
 export const TEXTS: Readonly<Record<HandshakeCode, string>> = {
-  WrongKey: 'it does not know the same cluster key, or the token is not of its cluster: compare the keys',
+  WrongKey: 'its cluster key differs, or the token is for another cluster. Compare the keys',
   ClusterMismatch: 'it belongs to another cluster, with another key',
-  KeyRequired:
-    'it has a cluster key, and this node was given none: start this one with the key, or a leaf with a token',
-  KeyUnexpected: 'it has no cluster key, and this node has one: start that one with the key',
-  VersionMismatch: 'there is no version of the handshake that both speak: upgrade the older one',
-  TokenExpired: 'the token has expired: ask for a new one',
-  TokenRevoked: 'the token was revoked: ask for a new one',
-  InvalidToken: 'the token was made by a later version: upgrade this node',
-  HandshakeTimeout: 'the handshake took too long',
-  Malformed: 'what it said is no part of a handshake',
-  Refused: 'it takes no more handshakes just now',
-  Lost: 'the connection broke during the handshake',
+  KeyRequired: 'it has a cluster key and this node has none. Start this node with the key, or a leaf with a token',
+  KeyUnexpected: 'it has no cluster key and this node has one. Start it with the key',
+  VersionMismatch: 'no common handshake version. Upgrade the older node',
+  TokenExpired: 'the token has expired. Get a new one',
+  TokenRevoked: 'the token was revoked. Get a new one',
+  InvalidToken: 'the token is from a later version. Upgrade this node',
+  HandshakeTimeout: 'the handshake timed out',
+  Malformed: 'it sent an invalid handshake message',
+  Refused: 'too many handshakes are in progress',
+  Lost: 'the connection was lost',
 };
 
 const handshakeError = (code: HandshakeCode, remote: string): HearsayError =>
-  new HearsayError(code, `no sealed connection with ${remote}: ${TEXTS[code]}`, { remote });
+  new HearsayError(code, `Handshake with ${remote} failed: ${TEXTS[code]}.`, { remote });

@@ -1,2 +1,2 @@
-/** The package is not installed with hearsay, and has no types of its own; what is used of it is in hyperswarm.ts. */
+/** The package is not installed with hearsay and has no type declarations. hyperswarm.ts declares the parts it uses. */
 declare module 'hyperswarm';

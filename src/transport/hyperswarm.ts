@@ -1,25 +1,25 @@
 /**
- * Connections through `hyperswarm`, for peers behind NATs: nodes meet at a topic in a distributed hash table, and holes are
- * punched for them. The package is an optional peer dependency: it is loaded when it is asked for.
+ * Connects peers behind NATs through `hyperswarm`, which finds nodes by a topic in a distributed hash table (DHT) and
+ * punches holes. The package is an optional peer dependency and is loaded on demand.
  *
- * The topic is derived from a secret that all nodes of the cluster share, so others neither find nor guess it. Who learns it
- * all the same (the nodes of the table that hold it do) may connect, and then has to prove the cluster key as at any port:
- * hyperswarm's own encryption proves nothing about who belongs here. Its streams become connections as in stream.ts.
+ * The topic is derived from a secret shared by the cluster, so outsiders cannot guess it. The DHT nodes that store the
+ * topic do learn it and can connect. Every connection must therefore prove the cluster key, as on any port:
+ * hyperswarm's encryption does not prove membership. stream.ts turns its streams into connections.
  *
- * Hyperswarm dials by itself, whom and when it likes, keeps one connection per pair, and dials again what breaks; so these
- * connections come to the mesh as accepted ones.
+ * Hyperswarm chooses when to dial, keeps one connection per pair, and redials by itself. The mesh therefore receives
+ * all its connections as incoming ones.
  *
- * Traps: on a closed network there must be a few nodes to bootstrap from, made with `{ firewalled: false, ephemeral: false }`:
- * with fewer than three, or without these options, it takes a quarter of a minute until anybody is connected, or for ever
- * (measured: four connect two peers in 30 ms, one does not in 8 s). Hyperswarm's list of peers has no limit of its own that
- * a stranger could not use up: beyond `connectionsMax` connections are closed.
+ * Pitfalls: a private network needs several bootstrap nodes, created with `{ firewalled: false, ephemeral: false }`.
+ * With fewer than three, or without these options, connecting takes 15 s or never succeeds (measured: four nodes
+ * connect two peers in 30 ms; one does not within 8 s). An outsider could exhaust hyperswarm's own peer limit, so
+ * connections beyond `connectionsMax` are closed here.
  */
 import { HearsayError } from '../../crdts/error.ts';
 import { derive } from '../auth/key.ts';
 import type { Connection } from './contract.ts';
 import { type ByteStream, streamConnection } from './stream.ts';
 
-/** What is used of the package. */
+/** The part of the package that is used here. */
 export interface HyperswarmModule {
   readonly default: new (options: {
     readonly bootstrap?: SwarmOptions['bootstrap'];
@@ -43,13 +43,13 @@ export interface SwarmRole {
 }
 
 export interface SwarmOptions {
-  /** What all nodes of the cluster share and nobody else has; the topic is derived from it. */
+  /** A secret shared by all nodes of the cluster. The topic is derived from it. */
   readonly secret: Uint8Array;
-  /** Nodes of the hash table to begin at. Default: those of hyperswarm, on the internet. */
+  /** The DHT's bootstrap nodes. Default: hyperswarm's public nodes on the internet. */
   readonly bootstrap?: readonly { readonly host: string; readonly port: number }[] | undefined;
-  /** A new connection; sets its callbacks at once. `isDialer`: this node has made it. */
+  /** Receives a new connection and must set its callbacks immediately. `isDialer` is true if this node dialled. */
   readonly accept: (connection: Connection, isDialer: boolean) => void;
-  /** Connections at a time; more are closed. Default 64. */
+  /** The most concurrent connections. Further ones are closed. Default: 64. */
   readonly connectionsMax?: number | undefined;
   /** Default `BUFFER_BYTES_MAX`. */
   readonly bufferBytesMax?: number | undefined;
@@ -59,19 +59,19 @@ export interface SwarmOptions {
 
 export interface Swarm {
   readonly connectionCount: number;
-  /** Announces and looks again now: after waking up, or when addresses have changed. Errors are the next attempt's concern. */
+  /** Repeats the announcement and lookup now, after a sleep or an address change. Errors are ignored. */
   refresh(): void;
-  /** Takes no more connections, breaks those that are left, and withdraws the announcement. Never rejects. Idempotent. */
+  /** Stops accepting connections, drops the open ones and withdraws the announcement. Never rejects. Idempotent. */
   close(): Promise<void>;
 }
 
-/** How long the announcement's withdrawal may take. It expires anyway. */
+/** The timeout for withdrawing the announcement, which expires by itself anyway. */
 const WITHDRAW_MS = 2_000;
 
-/** The topic of a secret: 32 bytes. */
+/** Derives the 32-byte topic from the secret. */
 export const topicOf = (secret: Uint8Array): Uint8Array => derive(secret, 'hearsay hyperswarm 1', 32);
 
-/** Joins the topic, and announces this node there. Throws `DependencyMissing` when the package cannot be loaded. */
+/** Joins the topic and announces this node. Throws `DependencyMissing` if the package cannot be loaded. */
 export async function joinSwarm(options: SwarmOptions): Promise<Swarm> {
   const { secret, bootstrap, accept, connectionsMax = 64, bufferBytesMax, load = loadPackage } = options;
   const { default: Hyperswarm } = await load().catch((cause: unknown) => {
@@ -84,7 +84,7 @@ export async function joinSwarm(options: SwarmOptions): Promise<Swarm> {
     const remote = `hyperswarm:${Buffer.from(stream.remotePublicKey).toString('hex', 0, 8)}`;
     const connection = streamConnection(stream, { remote, bufferBytesMax });
     if (closing !== undefined || open.size >= connectionsMax) {
-      return connection.close('Refused', 'too many connections, or closing');
+      return connection.close('Refused', 'too many connections, or shutting down');
     }
     open.add(connection);
     accept(connection, client);
@@ -119,7 +119,7 @@ const loadPackage = (): Promise<HyperswarmModule> =>
 
 function missing(cause: unknown): HearsayError {
   const isAbsent = (cause as NodeJS.ErrnoException | null)?.code === 'ERR_MODULE_NOT_FOUND';
-  const why = isAbsent ? 'it is not installed' : 'it is installed and cannot be loaded';
-  const text = `peers behind NATs are met by way of the package hyperswarm, and ${why}: npm install hyperswarm@4`;
+  const why = isAbsent ? 'is not installed' : 'is installed but cannot be loaded';
+  const text = `Connecting to peers behind NATs needs the package hyperswarm, which ${why}. Run "npm install hyperswarm@4".`;
   return new HearsayError('DependencyMissing', text, { package: 'hyperswarm' }, cause);
 }

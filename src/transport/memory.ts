@@ -1,6 +1,6 @@
 /**
- * A network inside this process: for tests, and for several stores in one program. What is sent is copied, and arrives
- * later, in order: code that works here passes bytes and not objects, and cannot lean on being called at once.
+ * An in-process network, for tests and for several stores in one program. Messages are copied and delivered
+ * asynchronously, in order. Code that works here therefore does not depend on shared objects or synchronous delivery.
  */
 import { HearsayError } from '../../crdts/error.ts';
 import {
@@ -13,22 +13,22 @@ import {
 } from './contract.ts';
 
 export interface MemoryListener {
-  /** What `dial` takes to reach this listener. */
+  /** The URL to pass to `dial`. */
   readonly url: string;
-  /** Takes no more connections; those there are stay. Idempotent. */
+  /** Stops accepting connections. Existing ones stay open. Idempotent. */
   close(): void;
 }
 
 export interface MemoryNetwork {
   listen(accept: (connection: Connection) => void): MemoryListener;
   readonly dial: DialOnce;
-  /** Breaks every connection at once, as a pulled cable would, but noticed: each end is told `Lost`. */
+  /** Breaks all connections at once. Unlike with a pulled cable, each end immediately gets `Lost`. */
   cut(): void;
   /** While set, dialling fails. */
   isDown: boolean;
 }
 
-/** A new network with nobody on it. */
+/** Creates an empty network. */
 export function memoryNetwork(bufferBytesMax = BUFFER_BYTES_MAX): MemoryNetwork {
   const listeners = new Map<string, (connection: Connection) => void>();
   const ends = new Set<MemoryEnd>();
@@ -43,7 +43,8 @@ export function memoryNetwork(bufferBytesMax = BUFFER_BYTES_MAX): MemoryNetwork 
     dial(url, opened, failed): Dial {
       const attempt = setImmediate(() => {
         const accept = network.isDown ? undefined : listeners.get(url);
-        if (accept === undefined) return failed(new HearsayError('DialFailed', `nobody listens at ${url}`, { url }));
+        if (accept === undefined)
+          return failed(new HearsayError('DialFailed', `Nothing is listening at ${url}.`, { url }));
         const here = new MemoryEnd(url, bufferBytesMax);
         const there = new MemoryEnd('memory', bufferBytesMax);
         here.join(there);
@@ -64,7 +65,7 @@ export function memoryNetwork(bufferBytesMax = BUFFER_BYTES_MAX): MemoryNetwork 
   return network;
 }
 
-/** What is under way to one end. */
+/** A message or close in transit. */
 type Letter =
   | { readonly type: 'message'; readonly bytes: Uint8Array }
   | { readonly type: 'close'; readonly code: string; readonly reason: string };
@@ -99,9 +100,9 @@ class MemoryEnd implements Connection {
     if (bytes.length > MESSAGE_BYTES_MAX) throw messageTooLong(bytes);
     this.#other.#deliver({ type: 'message', bytes: bytes.slice() });
     if (this.bufferedBytes <= this.#bufferBytesMax) return;
-    // As on a real network, what the other end did not take in time never arrives there.
-    this.#other.lose('TooSlow', 'more waits than may');
-    this.close('TooSlow', 'more waits than may');
+    // As on a real network, the queued messages never arrive.
+    this.#other.lose('TooSlow', 'the send buffer is full');
+    this.close('TooSlow', 'the send buffer is full');
   }
 
   close(code: string, reason: string): void {
@@ -111,7 +112,7 @@ class MemoryEnd implements Connection {
     this.lose(code, reason);
   }
 
-  /** The end of it at this end; what is under way to it is lost. */
+  /** Closes this end and discards the messages in transit to it. */
   lose(code: string, reason: string): void {
     if (this.#state === 'closed') return;
     this.#state = 'closing';

@@ -1,50 +1,49 @@
 /**
- * Noise_NNpsk0_25519_ChaChaPoly_SHA256: two sides that share a secret of 32 bytes prove that to each other, and get two
- * fresh keys that the secret alone does not give away.
+ * Noise_NNpsk0_25519_ChaChaPoly_SHA256. Two sides prove to each other that they share a 32-byte secret. They derive two
+ * fresh keys that cannot be recovered from the secret alone.
  *
  *     -> psk, e      the initiator mixes in the secret, sends its ephemeral X25519 key, and seals a payload
- *     <- e, ee       the responder sends its own; both mix in the shared secret of the two; it seals a payload
- *     then           a key per direction; every frame is sealed under the next number
+ *     <- e, ee       the responder sends its ephemeral key; both mix in the X25519 result; it seals a payload
+ *     then           one key per direction; each frame is sealed with the next frame number
  *
- * All that was said so far (and the prologue, which is agreed on outside) goes into a running hash `h` that each seal
- * covers: where the two sides have not seen the very same bytes, in the same roles, nothing opens. The first message opens
- * before any X25519 is computed, so a stranger costs hashes only. Whoever learns the secret later cannot read what was
- * recorded (forward secrecy), since the ephemeral keys are gone.
+ * The transcript and the prologue, which is agreed outside Noise, feed a running hash `h` that authenticates each
+ * payload. Decryption fails unless both sides saw the same bytes in the same roles. The first message is authenticated
+ * before any X25519 operation, so an attacker can only make the responder compute hashes. The ephemeral keys are
+ * discarded, so a leaked secret does not expose recorded traffic (forward secrecy).
  *
- * The last frame of a direction is sealed under another nonce than a frame of the same number would be (the flag of the
- * STREAM construction), so an end that was said can be told from one that was cut.
+ * The nonce of frame n is a 32-bit flag followed by n in 64 bits, both little-endian. It is never sent, so a modified,
+ * dropped, replayed or reordered frame fails to decrypt. The flag is 1 for the last frame in a direction and otherwise
+ * 0 (the STREAM construction). This distinguishes a deliberate close from truncation. `FRAMES_MAX` keeps frame numbers
+ * from running out.
  *
- * Nonce of frame n: the 32-bit flag (0; 1 for the last), then n in 64 bits, both little-endian. It is never sent: a frame
- * that was changed, dropped, repeated or moved does not open. Frame numbers are not used up: `FRAMES_MAX`.
+ * ChaCha20-Poly1305 is used instead of AES-256-GCM. For 64 KiB, AES is 1.4 times as fast with hardware support (19 vs
+ * 27 µs) but 4 times as slow without it, as on a Raspberry Pi (250 vs 65 µs, measured with the instructions disabled).
+ * Small frames take 3–4 µs with either cipher, because Node creates an object for each.
  *
- * ChaCha20-Poly1305 rather than AES-256-GCM, which is 1.4 times as fast for 64 KiB where the processor has instructions
- * for it (19 against 27 µs), and 4 times as slow where it has none, as a Raspberry Pi (250 against 65 µs, measured with
- * them turned off). Small frames cost the same 3–4 µs with either: Node makes an object for each.
- *
- * Sources: Perrin, *The Noise Protocol Framework* (revision 34, 2018), §5, §7.5, §9; its published test vectors are a test.
- * RFC 5869 (HKDF), RFC 7748 (X25519), RFC 8439 (ChaCha20-Poly1305). Hoang, Reyhanitabar, Rogaway, Vizár, *Online
- * authenticated-encryption and its nonce-reuse misuse-resistance* (2015), §7 (STREAM).
+ * Sources: Perrin, *The Noise Protocol Framework* (revision 34, 2018), §5, §7.5, §9; the tests run its published
+ * vectors. RFC 5869 (HKDF), RFC 7748 (X25519), RFC 8439 (ChaCha20-Poly1305). Hoang, Reyhanitabar, Rogaway, Vizár,
+ * *Online authenticated-encryption and its nonce-reuse misuse-resistance* (2015), §7 (STREAM).
  */
 import { concat } from '../../crdts/bytes.ts';
 import type { KeyPair, Primitives } from '../auth/primitives.ts';
 
-/** An ephemeral public key. */
+/** The size of an ephemeral public key. */
 export const EPHEMERAL_BYTES = 32;
-/** Frames under one key. At a million a second it lasts nine years; the cipher itself would bear 2^64. */
+/** The most frames per key. It lasts nine years at a million frames per second. The cipher itself allows 2^64. */
 export const FRAMES_MAX = 2 ** 48;
 
 const PROTOCOL = new TextEncoder().encode('Noise_NNpsk0_25519_ChaChaPoly_SHA256');
 const NOTHING = new Uint8Array(0);
 
-/** What a handshake ends in. */
+/** The result of a handshake. */
 export interface Keys {
   readonly sealer: Sealer;
   readonly opener: Opener;
-  /** The hash of all that was said: the same on both sides, on no other connection. */
+  /** The transcript hash. It is equal on both sides and unique to this connection. */
   readonly hash: Uint8Array;
 }
 
-/** The side that speaks first. `write`, then `read`; each once. */
+/** The side that sends first. Call `write` and then `read`, once each. */
 export class Initiator {
   readonly #state: SymmetricState;
   readonly #ephemeral: KeyPair;
@@ -59,7 +58,7 @@ export class Initiator {
     return concat([this.#ephemeral.publicBytes, this.#state.seal(payload)]);
   }
 
-  /** undefined: the other side does not share the secret, or has seen something else than this one. */
+  /** Returns undefined if the peer has a different secret or saw a different transcript. */
   read(message: Uint8Array): { payload: Uint8Array; keys: Keys } | undefined {
     const theirs = message.subarray(0, EPHEMERAL_BYTES);
     this.#state.mixEphemeral(theirs);
@@ -69,7 +68,7 @@ export class Initiator {
   }
 }
 
-/** The side that answers. `read`, then `write`; each once. */
+/** The side that responds. Call `read` and then `write`, once each. */
 export class Responder {
   readonly #primitives: Primitives;
   readonly #state: SymmetricState;
@@ -80,14 +79,14 @@ export class Responder {
     this.#state = new SymmetricState(primitives, psk, prologue);
   }
 
-  /** undefined: as in `Initiator`. Computes hashes only. */
+  /** Returns undefined like `Initiator.read`. Performs no X25519 operation. */
   read(message: Uint8Array): Uint8Array | undefined {
     this.#theirs = message.subarray(0, EPHEMERAL_BYTES);
     this.#state.mixEphemeral(this.#theirs);
     return this.#state.open(message.subarray(EPHEMERAL_BYTES));
   }
 
-  /** undefined: the other side, which shares the secret, has sent an ephemeral key that is none. */
+  /** Returns undefined if the authenticated peer sent an invalid ephemeral key. */
   write(payload: Uint8Array, ephemeral = this.#primitives.keyPair()): { message: Uint8Array; keys: Keys } | undefined {
     this.#state.mixEphemeral(ephemeral.publicBytes);
     if (!this.#state.mixShared(ephemeral, this.#theirs)) return undefined;
@@ -96,7 +95,7 @@ export class Responder {
   }
 }
 
-/** §5.2: the chaining key, the hash of all that was said, and the key of the next seal. */
+/** §5.2: the chaining key, the transcript hash and the current cipher key. */
 class SymmetricState {
   readonly #primitives: Primitives;
   #chainingKey: Uint8Array;
@@ -104,7 +103,7 @@ class SymmetricState {
   #key: Uint8Array;
   #sealCount = 0;
 
-  /** Everything up to and with the token `psk`, which in this pattern is the first. */
+  /** Processes the prologue and the `psk` token, which comes first in this pattern. */
   constructor(primitives: Primitives, psk: Uint8Array, prologue: Uint8Array) {
     this.#primitives = primitives;
     this.#hash = primitives.sha256(PROTOCOL);
@@ -118,11 +117,11 @@ class SymmetricState {
 
   mixEphemeral(publicBytes: Uint8Array): void {
     this.#mixHash(publicBytes);
-    // §9.2: with a pre-shared key, so that no two handshakes seal under one key.
+    // §9.2: required with a pre-shared key, so that no two handshakes encrypt with the same key.
     this.#mixKey(publicBytes);
   }
 
-  /** False: `theirs` is a point that gives the same secret with every key. */
+  /** Returns false if `theirs` is invalid, such as a low-order point, which gives the same secret with every key. */
   mixShared(ours: KeyPair, theirs: Uint8Array): boolean {
     const shared = ours.sharedWith(theirs);
     if (shared !== undefined) this.#mixKey(shared);
@@ -141,7 +140,7 @@ class SymmetricState {
     return payload;
   }
 
-  /** One key is the initiator's, the next the responder's. */
+  /** The initiator sends with the first key and the responder with the second. */
   split(isInitiator: boolean): Keys {
     const [initiators, responders] = this.#hkdf(NOTHING, 2) as [Uint8Array, Uint8Array];
     const [ours, theirs] = isInitiator ? [initiators, responders] : [responders, initiators];
@@ -164,7 +163,7 @@ class SymmetricState {
     this.#sealCount = 0;
   }
 
-  /** §4.3: HKDF of RFC 5869, with the chaining key as its salt and no info; 2 or 3 outputs of 32 bytes. */
+  /** §4.3: HKDF (RFC 5869) with the chaining key as salt and no info. Returns 2 or 3 outputs of 32 bytes. */
   #hkdf(input: Uint8Array, count: 2 | 3): [Uint8Array, ...Uint8Array[]] {
     const all = this.#primitives.hkdf(input, this.#chainingKey, '', count * 32);
     const rest = Array.from({ length: count - 1 }, (_, i) => all.slice((i + 1) * 32, (i + 2) * 32));
@@ -172,33 +171,33 @@ class SymmetricState {
   }
 }
 
-/** Seals the frames of one direction, one after the other. */
+/** Encrypts the frames of one direction, in order. */
 export class Sealer {
   readonly #primitives: Primitives;
   readonly #key: Uint8Array;
   readonly #nonce = new Uint8Array(12);
   #number: number;
 
-  /** `number`: of the first frame. */
+  /** `number` is the number of the first frame. */
   constructor(primitives: Primitives, key: Uint8Array, number = 0) {
     this.#primitives = primitives;
     this.#key = key;
     this.#number = number;
   }
 
-  /** True: no frame may be sealed any more but the last one. */
+  /** True if the key is exhausted. Only the last frame may still be sealed. */
   get isSpent(): boolean {
     return this.#number >= FRAMES_MAX;
   }
 
-  /** `parts`: the content, in pieces. `isLast`: none may follow. */
+  /** Seals the concatenation of `parts`. `isLast` marks the final frame. */
   seal(parts: readonly Uint8Array[], isLast = false): Uint8Array {
     setNonce(this.#nonce, this.#number++, isLast);
     return this.#primitives.seal(this.#key, this.#nonce, parts);
   }
 }
 
-/** Opens them on the other side. */
+/** Decrypts the frames of one direction, in order. */
 export class Opener {
   readonly #primitives: Primitives;
   readonly #key: Uint8Array;
@@ -211,7 +210,7 @@ export class Opener {
     this.#number = number;
   }
 
-  /** undefined: these bytes are not what the other side has sealed next. Then nothing has changed here. */
+  /** Returns undefined, without changing state, if `sealed` is not the peer's next frame. */
   open(sealed: Uint8Array, isLast = false): Uint8Array | undefined {
     setNonce(this.#nonce, this.#number, isLast);
     const content = this.#primitives.open(this.#key, this.#nonce, sealed);
@@ -226,7 +225,7 @@ function nonceOf(number: number, isLast: boolean): Uint8Array {
   return nonce;
 }
 
-/** Byte by byte: a frame is too small a thing to make a view for. */
+/** Writes byte by byte, because creating a DataView for each frame costs too much. */
 function setNonce(nonce: Uint8Array, number: number, isLast: boolean): void {
   nonce[0] = isLast ? 1 : 0;
   let rest = number;

@@ -1,7 +1,7 @@
 /**
- * The dialer's side of the handshake (seal.ts): it proves the cluster key, or a token.
+ * The dialer's side of the handshake (seal.ts). It proves the cluster key or a token.
  *
- * A leaf in a web page does the same as a node, with other primitives, so nothing of Node is needed here.
+ * Leaves in web pages use this code with their own primitives, so it must not depend on Node.
  */
 import { concat } from '../../crdts/bytes.ts';
 import type { HearsayError } from '../../crdts/error.ts';
@@ -34,16 +34,16 @@ import {
 import { Initiator } from './noise.ts';
 import { Sealed, type SealedConnection } from './sealed.ts';
 
-/** Who this node is. */
+/** This node's identity. */
 export interface SealSelf {
   /** 16 bytes. */
   readonly node: Uint8Array;
-  /** 16 bytes; empty: none yet. */
+  /** 16 bytes, or empty if the node has no cluster id yet. */
   readonly cluster: Uint8Array;
 }
 
 export type Credentials =
-  /** `key`: a `ClusterKey`, of which no more is needed here. */
+  /** `key` is the part of a `ClusterKey` that the handshake needs. */
   | { readonly kind: 'member'; readonly key: { readonly sealPsk: Uint8Array; readonly discoveryTag: Uint8Array } }
   | { readonly kind: 'leaf'; readonly token: Token };
 
@@ -56,9 +56,9 @@ export interface SealDialOptions {
 }
 
 /**
- * Proves `credentials` on a connection that this node has dialled. Takes the connection over, and calls one of the two, once,
- * and not before it has returned. The sealed connection is open in both directions; whoever is given it sets its callbacks
- * at once. `refused`: a `HandshakeCode`; the connection is being closed then. `cancel` closes it, and neither is called.
+ * Proves `credentials` on a connection that this node dialled. Takes ownership of the connection and calls exactly one
+ * callback, asynchronously. `opened` must set the sealed connection's callbacks immediately. `refused` gets an error
+ * with a `HandshakeCode` while the connection closes. `cancel` closes the connection and suppresses both callbacks.
  */
 export function sealAsDialer(
   connection: Connection,
@@ -89,7 +89,7 @@ export function sealAsDialer(
   return { cancel: () => handshake.abandon() };
 }
 
-/** `dial`, and then the proof: what a `Dialer` takes. What it opens are sealed connections. */
+/** Wraps `dial` with the handshake. The result opens sealed connections and can be passed to a `Dialer`. */
 export function sealedDial(
   dial: DialOnce,
   options: SealDialOptions,
@@ -120,13 +120,13 @@ function problemWithChallenge(
   const { cluster } = self();
   const isOtherCluster =
     cluster.length > 0 && !primitives.isEqual(clusterHint, NO_HINT) && !isHint(clusterHint, cluster);
-  // A leaf cannot look at the key; and where it is the right one, another cluster's id is for the hello to judge.
+  // A leaf cannot check the key hint. If a member's key matches, the hello deals with a different cluster id.
   if (credentials.kind === 'leaf') return isOtherCluster ? 'ClusterMismatch' : undefined;
   if (isHint(keyHint, credentials.key.discoveryTag)) return undefined;
   return isOtherCluster ? 'ClusterMismatch' : 'WrongKey';
 }
 
-/** All of the proof that is not sealed. */
+/** Builds the unencrypted part of the proof. */
 function openPart(credentials: Credentials): Uint8Array {
   const isLeaf = credentials.kind === 'leaf';
   const claims = isLeaf ? credentials.token.claimBytes : new Uint8Array(0);

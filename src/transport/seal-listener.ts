@@ -1,12 +1,12 @@
 /**
- * The listener's side of the handshake (seal.ts): it lets in who proves the cluster key, or a token that was made with it.
+ * The listener's side of the handshake (seal.ts). It admits peers that prove the cluster key or a token made with it.
  *
- * Until the proof has opened, nothing of it is interpreted but lengths and numbers in fixed places, nothing is kept but 54
- * bytes and a timer, and only hashes are computed: no X25519. At most `halfOpenMax` handshakes are under way; one more ends
- * the oldest, since an honest one is over after a trip there and back, and a flood is made of those that are not.
+ * Until the proof is authenticated, the listener reads only lengths and numbers at fixed offsets, keeps only 54 bytes
+ * and a timer, and computes only hashes (no X25519). At most `halfOpenMax` handshakes run at once. A new one evicts the
+ * oldest, because a legitimate handshake finishes quickly and those of a flood never do.
  *
- * It computes the same for every token, also one that was never made: its answer to a wrong secret tells nothing about an id.
- * Only who has proven a token is told, under seal, that it has expired or was revoked.
+ * The listener does the same work for every token, even a forged one, so its response to a wrong secret reveals nothing
+ * about a token id. Only a peer that has proven a token learns, encrypted, that it has expired or been revoked.
  */
 import { concat } from '../../crdts/bytes.ts';
 import { HearsayError } from '../../crdts/error.ts';
@@ -42,18 +42,18 @@ import { Responder } from './noise.ts';
 import type { SealSelf } from './seal-dialer.ts';
 import { type Proven, Sealed, type SealedConnection } from './sealed.ts';
 
-/** More: a flood costs more memory (about 2 kB each). Fewer: it throws honest ones out that take longer. */
+/** A higher limit lets a flood use more memory (about 2 kB each). A lower one evicts slow legitimate handshakes. */
 const HALF_OPEN_MAX = 64;
 
 export interface SealListenerOptions {
   readonly key: ClusterKey;
   readonly self: () => SealSelf;
   readonly isRevoked: (tokenId: string) => boolean;
-  /** Wall time, for the expiry of tokens. */
+  /** Returns the wall-clock time, for token expiry. */
   readonly nowMs: () => number;
-  /** Whoever is given the connection sets its callbacks at once. */
+  /** Must set the connection's callbacks immediately. */
   readonly opened: (connection: SealedConnection) => void;
-  /** Each handshake that came to nothing, with a `HandshakeCode`; also from inside `accept` and `close`. */
+  /** Called with a `HandshakeCode` for each failed handshake, possibly from within `accept` or `close`. */
   readonly refused: (error: HearsayError) => void;
   /** Default 64. */
   readonly halfOpenMax?: number | undefined;
@@ -61,7 +61,7 @@ export interface SealListenerOptions {
   readonly handshakeTimeoutMs?: number | undefined;
 }
 
-/** Takes connections that others have dialled, and lets them prove who they are. */
+/** Authenticates incoming connections. */
 export class SealListener {
   readonly #options: SealListenerOptions;
   readonly #halfOpen = new Set<Handshake>();
@@ -80,12 +80,12 @@ export class SealListener {
     return this.#openedCount;
   }
 
-  /** How often a handshake came to nothing, by why. */
+  /** The number of failed handshakes, by code. */
   get refusedCounts(): ReadonlyMap<HandshakeCode, number> {
     return this.#refused;
   }
 
-  /** Takes the connection over. */
+  /** Takes ownership of the connection and starts the handshake. */
   accept(connection: Connection): void {
     const { handshakeTimeoutMs, halfOpenMax = HALF_OPEN_MAX } = this.#options;
     const [oldest] = this.#halfOpen;
@@ -102,7 +102,7 @@ export class SealListener {
     handshake.expect((proof) => this.#proven(connection, handshake, challenge, proof));
   }
 
-  /** Ends the handshakes that are under way; sealed connections stay. */
+  /** Aborts the handshakes in progress. Sealed connections stay open. */
   close(): void {
     for (const handshake of [...this.#halfOpen]) handshake.refuse('Refused');
   }
@@ -126,7 +126,7 @@ export class SealListener {
     const responder = new Responder(nodePrimitives, psk, concat([challenge, open]));
     const payload = responder.read(proof.subarray(-PROOF_SEALED_BYTES));
     if (payload === undefined) return handshake.refuse('WrongKey');
-    // From here on the other end knows the secret, and says this for the first time.
+    // From here on, the peer is known to hold the secret, and its proof is not a replay.
     const node = Uint8Array.from(payload);
     const proven = isLeaf ? this.#judge(claimBytes, node) : ({ kind: 'member', node } as const);
     const livenessState = typeof proven === 'string' ? proven : 'Welcome';
@@ -143,7 +143,7 @@ export class SealListener {
     });
   }
 
-  /** Of a token whose secret was proven. */
+  /** Checks the claims of a token whose secret has been proven. */
   #judge(claimBytes: Uint8Array, node: Uint8Array): Proven | Exclude<(typeof LIVENESS_STATES)[number], 'Welcome'> {
     const { isRevoked, nowMs } = this.#options;
     try {

@@ -1,24 +1,24 @@
 /**
- * Proof and seal: a `Connection` around a `Connection`, on which nobody is heard who has not proven the cluster key, or a
- * token, and nobody else can read, change, repeat, reorder or leave out a message.
+ * Authentication and encryption, as a `Connection` that wraps a `Connection`. A peer must prove the cluster key or a
+ * token before it can send messages. No third party can read, modify, replay, reorder or drop a message undetected.
  *
  *     listener                                                   dialer
- *        │ ── challenge: versions · nonce · two hints ──────────▶ │   the hints tell the honest that they are wrong here
+ *        │ ── challenge: versions · nonce · two hints ──────────▶ │   the hints reveal a wrong key or cluster early
  *        │ ◀─ proof: versions, version, member | leaf, claims ─── │
  *        │       · ephemeral key · sealed: its node id            │
- *        │ ── answer: ephemeral key · sealed: its id, verdict ──▶ │   the dialer is sure, and begins
- *        │ ◀─ confirmation: an empty frame ────────────────────── │   the listener is sure, and begins
+ *        │ ── answer: ephemeral key · sealed: its id, outcome ──▶ │   the dialer has authenticated the listener
+ *        │ ◀─ confirmation: an empty frame ────────────────────── │   the listener has authenticated the dialer
  *        │ ◀════════════════ sealed frames ═════════════════════▶ │
  *
- * It is Noise NNpsk0 (noise.ts), with the challenge and the open part of the proof as its prologue. So the proof is bound to
- * this listener's nonce (a recorded one opens nowhere else), to both ranges of versions (none can be talked down), to what
- * the dialer says it is (a leaf's secret opens nothing that says "member"), and each side's words open only as that side's.
+ * The handshake is Noise NNpsk0 (noise.ts). Its prologue is the challenge plus the unencrypted part of the proof. This
+ * binds the proof to the listener's nonce (no replay), to both version ranges (no downgrade), and to the dialer's role
+ * (a leaf cannot pose as a member). Each side's messages are valid only in their own direction (no reflection).
  *
- * What each side does is in its file: seal-dialer.ts, which web pages use too, and seal-listener.ts; afterwards sealed.ts.
- * Here is what Node makes of them.
+ * seal-dialer.ts, which web pages also use, and seal-listener.ts implement the two sides. sealed.ts implements the
+ * resulting connection. This file binds them to Node's primitives.
  *
- * Known limits: a token's claims cross the wire in the open (TLS hides them); lengths and times of frames are not hidden;
- * who can change packets can end a connection, or keep one from being made, and pick the code that the log shows then.
+ * Known limits: a token's claims are sent unencrypted unless TLS is used. Frame sizes and timing are visible. An
+ * attacker who can modify packets can close or block a connection, and choose the code that is logged.
  */
 import type { HearsayError } from '../../crdts/error.ts';
 import { nodePrimitives } from '../auth/node-primitives.ts';
@@ -33,7 +33,7 @@ export { unsealed } from './unsealed.ts';
 
 export type SealDialOptions = Omit<dialer.SealDialOptions, 'primitives'>;
 
-/** That of seal-dialer.ts, with Node's primitives. */
+/** `sealAsDialer` of seal-dialer.ts, with Node's primitives. */
 export const sealAsDialer = (
   connection: Connection,
   options: SealDialOptions,
@@ -41,6 +41,6 @@ export const sealAsDialer = (
   refused: (error: HearsayError) => void,
 ): Dial => dialer.sealAsDialer(connection, { ...options, primitives: nodePrimitives }, opened, refused);
 
-/** That of seal-dialer.ts, with Node's primitives. */
+/** `sealedDial` of seal-dialer.ts, with Node's primitives. */
 export const sealedDial = (dial: DialOnce, options: SealDialOptions): ReturnType<typeof dialer.sealedDial> =>
   dialer.sealedDial(dial, { ...options, primitives: nodePrimitives });

@@ -1,40 +1,42 @@
 /**
- * A connection whose handshake (seal.ts) is over: frames under seal, both ways.
+ * An encrypted connection, after the handshake (seal.ts).
  *
- * What is sent in one turn of JavaScript shares a frame of up to 4 KiB, each message after its length: to seal and to open a frame costs
- * 7 µs, whatever is in it. Nothing waits for that any longer than for the sender's own code to return.
+ * Messages sent in one JavaScript turn are length-prefixed and coalesced into frames of up to 4 KiB, because sealing
+ * and opening a frame costs 7 µs even if it is tiny. A message waits only until the sender's code returns.
  *
- * The end of a sealed connection is said in a last frame under seal; an end without one is `Lost`, whatever the transport's
- * own close says (anybody on the way can say that), except for what a transport finds by itself.
+ * The close reason travels in a final sealed frame. A close without that frame is reported as `Lost`, because anyone on
+ * the network path could forge the transport's close code. Codes that the transport detects itself are passed through.
  */
 import { TAG_BYTES } from '../auth/primitives.ts';
 import type { TokenClaims } from '../auth/token.ts';
 import { type Connection, MESSAGE_BYTES_MAX, messageTooLong } from './contract.ts';
 import type { Keys, Opener, Sealer } from './noise.ts';
 
-/** What a frame can hold besides its tag. */
+/** A frame's capacity, excluding its authentication tag. */
 const CONTENT_BYTES_MAX = MESSAGE_BYTES_MAX - TAG_BYTES;
 
-/** Messages share a frame up to this size. The peer sees none of them until all have arrived: 2 s at 16 kbit/s. */
+/**
+ * Messages share a frame up to this size. The peer sees none of them until the whole frame arrives: 2 s at 16 kbit/s.
+ */
 const SHARED_BYTES_MAX = 4 * 1024;
 
-/** The largest message of a sealed connection: alone in a frame, after its length. */
+/** The largest message on a sealed connection: a whole frame minus the length prefix. */
 export const SEALED_MESSAGE_BYTES_MAX = CONTENT_BYTES_MAX - 3;
 
-/** Who the other end has proven to be. The hello that follows must name this node; the proof vouches for it no further. */
+/** The peer's proven identity. The hello that follows must name the same node. The proof guarantees nothing more. */
 export type Proven =
   | { readonly kind: 'member'; readonly node: Uint8Array }
   | { readonly kind: 'leaf'; readonly node: Uint8Array; readonly claims: TokenClaims };
 
 /**
- * Keeps the transport contract, but for messages of at most `SEALED_MESSAGE_BYTES_MAX`. Besides, it ends with `SealBroken`
- * when a frame is not what the other end sealed next, and with `SealSpent` after 2^48 frames.
+ * Follows the transport contract, with messages limited to `SEALED_MESSAGE_BYTES_MAX`. It also closes with `SealBroken`
+ * if a frame fails authentication, and with `SealSpent` after 2^48 frames.
  */
 export interface SealedConnection extends Connection {
   readonly proven: Proven;
 }
 
-/** What came of it without the other end: a transport's own findings. */
+/** Close codes that a transport can detect by itself. */
 const TRANSPORTS: ReadonlySet<string> = new Set(['Lost', 'BadMessage', 'TooSlow', 'Refused']);
 
 export class Sealed implements SealedConnection {
@@ -43,10 +45,10 @@ export class Sealed implements SealedConnection {
   readonly #inner: Connection;
   readonly #sealer: Sealer;
   readonly #opener: Opener;
-  /** Lengths and messages that wait for the end of the turn, and how many bytes they are. */
+  /** Length prefixes and messages that wait for the end of the turn. */
   #waiting: Uint8Array[] = [];
   #waitingBytes = 0;
-  /** What `onClose` will be told; undefined while nobody has ended the connection under seal. */
+  /** The arguments for `onClose`. Undefined while the connection is open. */
   #end: End | undefined;
   onMessage: (bytes: Uint8Array) => void = () => {};
   onProgress: (() => void) | undefined;
@@ -85,7 +87,7 @@ export class Sealed implements SealedConnection {
     this.#flush();
     this.#end = { code, reason };
     this.#inner.send(this.#sealer.seal([encodeEnd(this.#end)], true));
-    this.#inner.close('Lost', 'the reason was told under seal');
+    this.#inner.close('Lost', 'the reason was sent encrypted');
   }
 
   #flush(): void {
@@ -93,7 +95,7 @@ export class Sealed implements SealedConnection {
     if (parts.length === 0 || this.#end !== undefined) return;
     this.#waiting = [];
     this.#waitingBytes = 0;
-    if (this.#sealer.isSpent) return this.close('SealSpent', 'no more frames may be sealed under this key: dial again');
+    if (this.#sealer.isSpent) return this.close('SealSpent', 'the session key is exhausted; reconnect');
     this.#inner.send(this.#sealer.seal(parts));
   }
 
@@ -102,9 +104,9 @@ export class Sealed implements SealedConnection {
     const content = this.#opener.open(bytes);
     if (content !== undefined) return this.#deliver(content);
     const last = this.#opener.open(bytes, true);
-    if (last === undefined) return this.close('SealBroken', 'a frame is not what the other end has sealed next');
+    if (last === undefined) return this.close('SealBroken', 'a frame failed authentication');
     this.#end = decodeEnd(last);
-    this.#inner.close('Lost', 'the reason was told under seal');
+    this.#inner.close('Lost', 'the reason was sent encrypted');
   }
 
   #deliver(content: Uint8Array): void {
@@ -115,14 +117,14 @@ export class Sealed implements SealedConnection {
         length += (byte & 0x7f) * scale;
         if (byte < 0x80) break;
       }
-      // Sealed by who has the key, and still nonsense.
-      if (at + length > content.length) return this.close('BadMessage', 'a length reaches beyond the end of its frame');
+      // The frame is authentic but malformed.
+      if (at + length > content.length) return this.close('BadMessage', 'a message length exceeds its frame');
       this.onMessage(content.subarray(at, (at += length)));
     }
   }
 }
 
-/** 7 bits a byte, least first; up to 3 bytes. */
+/** A varint of up to 3 bytes: 7 bits per byte, least significant first. */
 function encodeLength(length: number): Uint8Array {
   if (length < 128) return Uint8Array.of(length);
   if (length < 128 ** 2) return Uint8Array.of((length & 0x7f) | 0x80, length >> 7);
@@ -148,5 +150,5 @@ function decodeEnd(bytes: Uint8Array): End {
 
 function endWithoutSeal(code: string, reason: string): End {
   if (TRANSPORTS.has(code)) return { code, reason };
-  return { code: 'Lost', reason: `it was closed with ${code}, and not under seal` };
+  return { code: 'Lost', reason: `closed with unauthenticated code ${code}` };
 }

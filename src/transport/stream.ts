@@ -1,30 +1,30 @@
 /**
- * A `Connection` over any reliable stream of bytes that flows both ways: frames with a length before them.
+ * A `Connection` over any reliable duplex byte stream, using length-prefixed frames.
  *
- *     4 bytes, big-endian: the top bit, 1 for a close; 31 bits, the length    then so many bytes
+ *     4-byte big-endian header (top bit: 1 for a close; low 31 bits: the length), then the payload
  *
- * A message has at most `MESSAGE_BYTES_MAX` bytes, a close (`Code: reason`, UTF-8) at most `CLOSE_BYTES_MAX`; anything
- * longer ends the connection before it is read. A frame's memory is taken when its length is known, so a stranger holds at
- * most one frame of it, in however small pieces he sends.
+ * A message has at most `MESSAGE_BYTES_MAX` bytes, and a close (`Code: reason`, UTF-8) at most `CLOSE_BYTES_MAX`. A
+ * longer frame closes the connection before it is read. A frame's buffer is allocated once its length is known, so a
+ * peer can hold at most one frame of memory, however it fragments its data.
  *
- * Streams of Node and of streamx (hyperswarm) differ in what they tell about what waits in them. Here it is enough that
- * `write` says whether more is welcome: when it is not, messages wait here, where they are counted, until `drain`.
+ * Node streams and streamx (hyperswarm) report their buffered bytes differently. This code relies only on the
+ * backpressure signal of `write`. When it returns false, messages are queued and counted here until `drain`.
  */
 import { BUFFER_BYTES_MAX, type CloseCode, type Connection, MESSAGE_BYTES_MAX, messageTooLong } from './contract.ts';
 
-/** What is used of a stream: `Duplex` of Node and of streamx have it. */
+/** The stream methods used here. The `Duplex` of both Node and streamx has them. */
 export interface ByteStream {
   on(name: 'data', listener: (chunk: Uint8Array) => void): unknown;
   on(name: 'drain' | 'end' | 'close', listener: () => void): unknown;
   on(name: 'error', listener: (error: Error) => void): unknown;
-  /** false: no more, please, until `drain`. */
+  /** Returns false if the caller should wait for `drain`. */
   write(bytes: Uint8Array): boolean;
   end(): unknown;
   destroy(): unknown;
 }
 
 export interface StreamOptions {
-  /** Where the other end is, for people. */
+  /** The peer's address, for display. */
   readonly remote: string;
   /** Default `BUFFER_BYTES_MAX`. */
   readonly bufferBytesMax?: number | undefined;
@@ -33,13 +33,13 @@ export interface StreamOptions {
 const HEAD_BYTES = 4;
 const CLOSE_BIT = 0x8000_0000;
 
-/** Of a close frame: a code of 40 characters and a sentence. */
+/** The size limit of a close frame. It fits a 40-character code and a sentence. */
 const CLOSE_BYTES_MAX = 1_024;
 
-/** The pause after which a close that the other end does not answer is an end. */
+/** How long to wait for the peer to respond to a close before destroying the stream. */
 const CLOSE_TIMEOUT_MS = 1_000;
 
-/** Takes the stream over. Its callbacks are to be set at once, as `Connection` says. */
+/** Takes ownership of the stream. The caller must set the callbacks immediately, as `Connection` requires. */
 export function streamConnection(stream: ByteStream, options: StreamOptions): Connection {
   return new StreamConnection(stream, options);
 }
@@ -48,17 +48,17 @@ class StreamConnection implements Connection {
   readonly remote: string;
   readonly #stream: ByteStream;
   readonly #bufferBytesMax: number;
-  /** Frames that wait until the stream takes more. */
+  /** Frames that wait for `drain`. */
   #queue: Uint8Array[] = [];
   #queuedBytes = 0;
-  /** Bytes of the frame with which the stream was full; 0: it takes more. */
+  /** The size of the frame that filled the stream, or 0 if the stream accepts more. */
   #stuckBytes = 0;
-  /** Bytes are filled in as they come: first a head, then the frame that it announces. */
+  /** Incoming bytes fill the header first, then the frame that it announces. */
   #head: Uint8Array = new Uint8Array(HEAD_BYTES);
   #frame: Uint8Array | null = null;
   #isCloseFrame = false;
   #filled = 0;
-  /** What `onClose` will be told; undefined while nobody has ended the connection. */
+  /** The arguments for `onClose`. Undefined while the connection is open. */
   #end: { readonly code: string; readonly reason: string } | undefined;
   #closeTimer: NodeJS.Timeout | undefined;
   #isOver = false;
@@ -73,7 +73,7 @@ class StreamConnection implements Connection {
     stream.on('drain', () => this.#drained());
     stream.on('error', (error) => this.#lost(error.message));
     stream.on('end', () => {
-      this.#lost('the other end closed it without a word');
+      this.#lost('the peer closed the stream without a reason');
       this.#finish();
     });
     stream.on('close', () => this.#over());
@@ -88,8 +88,8 @@ class StreamConnection implements Connection {
     if (bytes.length > MESSAGE_BYTES_MAX) throw messageTooLong(bytes);
     this.#write(framed(bytes, 0));
     if (this.bufferedBytes <= this.#bufferBytesMax) return;
-    this.#end = closed('TooSlow', `${this.bufferedBytes} bytes wait for the other end to take them`);
-    // A close frame would have to wait behind them.
+    this.#end = closed('TooSlow', `the send buffer is full (${this.bufferedBytes} bytes)`);
+    // A close frame would be stuck behind the queued bytes.
     this.#stream.destroy();
   }
 
@@ -121,7 +121,7 @@ class StreamConnection implements Connection {
     if (this.#end !== undefined) this.#finish();
   }
 
-  /** Ends this side of the stream once everything is in it; the other end gets a while to end its own. */
+  /** Ends this side of the stream once the queue is empty. The peer gets a short time to end its side. */
   #finish(): void {
     if (this.#isOver) return;
     this.#closeTimer ??= setTimeout(() => this.#stream.destroy(), CLOSE_TIMEOUT_MS);
@@ -147,7 +147,7 @@ class StreamConnection implements Connection {
 
   #received(chunk: Uint8Array): void {
     let at = 0;
-    // Also when nothing of it is wanted any more, a chunk was taken: else the other end's close would not get here.
+    // Chunks are still consumed after a close, or the end of the peer's stream would never arrive.
     while (at < chunk.length && this.#end === undefined) {
       const target = this.#frame ?? this.#head;
       const count = Math.min(chunk.length - at, target.length - this.#filled);
@@ -157,23 +157,19 @@ class StreamConnection implements Connection {
       if (this.#filled < target.length) return;
       this.#filled = 0;
       if (this.#frame === null) this.#begin();
-      // A frame of no bytes is whole at once.
+      // An empty frame is complete immediately.
       if (this.#frame?.length === 0 || target === this.#frame) this.#take();
     }
   }
 
-  /** The head is here. */
+  /** Called when the header is complete. */
   #begin(): void {
     const word = new DataView(this.#head.buffer).getUint32(0);
     this.#isCloseFrame = word >= CLOSE_BIT;
     const length = word % CLOSE_BIT;
     const limit = this.#isCloseFrame ? CLOSE_BYTES_MAX : MESSAGE_BYTES_MAX;
     if (length <= limit) this.#frame = new Uint8Array(length);
-    else
-      this.close(
-        'BadMessage' satisfies CloseCode,
-        `a frame of ${length} bytes was announced, and ${limit} is the most`,
-      );
+    else this.close('BadMessage' satisfies CloseCode, `a frame of ${length} bytes exceeds the limit of ${limit}`);
   }
 
   #take(): void {
@@ -189,7 +185,7 @@ class StreamConnection implements Connection {
 
 const closed = (code: CloseCode, reason: string): { code: string; reason: string } => ({ code, reason });
 
-/** A copy, with its head. */
+/** Returns a copy of `bytes` with a frame header. */
 function framed(bytes: Uint8Array, flag: number): Uint8Array {
   const frame = new Uint8Array(HEAD_BYTES + bytes.length);
   new DataView(frame.buffer).setUint32(0, bytes.length + flag);
@@ -197,7 +193,7 @@ function framed(bytes: Uint8Array, flag: number): Uint8Array {
   return frame;
 }
 
-/** As many whole characters as fit. */
+/** Encodes the text, truncated to the whole characters that fit. */
 function cutOff(text: string): Uint8Array {
   const bytes = Buffer.from(text);
   if (bytes.length <= CLOSE_BYTES_MAX) return bytes;

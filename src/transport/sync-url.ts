@@ -2,17 +2,18 @@ import { HearsayError } from '../../crdts/error.ts';
 import { SYNC_PATH } from './contract.ts';
 
 /**
- * The WebSocket addresses to try, in order, for `http://host:port` or `ws://host:port`, with `s` for TLS. Throws `InvalidUrl`.
+ * Returns the WebSocket URLs to try, in order, for `http://host:port` or `ws://host:port`, or their TLS forms. Throws
+ * `InvalidUrl`.
  *
- * A path is either the prefix under which a proxy publishes the node, or the WebSocket endpoint itself, so both are tried. With
- * `http` the prefix is likelier, with `ws` the endpoint. A path that ends in `SYNC_PATH` is the endpoint.
+ * A path is either the prefix under which a proxy publishes the node, or the WebSocket endpoint itself, so both are
+ * tried. With `http` the prefix is likelier, with `ws` the endpoint. A path that ends in `SYNC_PATH` is the endpoint.
  */
 export function syncUrls(text: string): string[] {
   const url = URL.canParse(text) ? new URL(text) : undefined;
   const protocol = url === undefined ? undefined : PROTOCOLS[url.protocol];
   if (url === undefined || protocol === undefined || url.host === '') {
-    const how = 'write it as http://host:port or ws://host:port';
-    throw new HearsayError('InvalidUrl', `${JSON.stringify(text)} is not the address of a node: ${how}`, { url: text });
+    const how = 'Use http://host:port or ws://host:port.';
+    throw new HearsayError('InvalidUrl', `Invalid node address ${JSON.stringify(text)}. ${how}`, { url: text });
   }
   const { pathname } = url;
   const at = (path: string): string => `${protocol}//${url.host}${path}${url.search}`;

@@ -1,12 +1,12 @@
 /**
- * The connections of a node that has no key. All is said in the open, and only the first message is looked at: where it comes
- * from a node that has a key, both ends learn that, instead of a puzzle about a malformed message.
+ * Connections of a node without a cluster key. Nothing is encrypted. Only the first message is inspected: if it comes
+ * from a node that has a key, both sides get a clear error instead of one about a malformed message.
  */
 import type { Connection } from './contract.ts';
 import { TEXTS } from './handshake.ts';
 import { CHALLENGE, isPart } from './handshake-messages.ts';
 
-/** The connection itself; but one whose other end has a key ends with `KeyRequired`, and the other end is told `KeyUnexpected`. */
+/** Wraps the connection. If the peer has a key, it closes with `KeyRequired` and the peer gets `KeyUnexpected`. */
 export function unsealed(connection: Connection): Connection {
   return new Unsealed(connection);
 }

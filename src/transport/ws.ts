@@ -1,17 +1,16 @@
 /**
- * The transport of a node: WebSockets, through `ws`, on the HTTP server that also carries the API.
+ * A node's WebSocket transport, using `ws` on the HTTP server that also serves the API. Browsers support WebSockets,
+ * proxies forward them, and one port serves everything.
  *
- * WebSockets because browsers have them, proxies let them through, and one port is enough for everything.
+ * The path, sub-protocol, origin and connection count are checked before anything is allocated. Input from an
+ * unauthenticated peer is bounded. A message has at most `MESSAGE_BYTES_MAX` bytes, and ws closes the connection before
+ * reading more. Text messages are rejected. Compression is off, because a small frame could expand to any size and
+ * because it is 12 times slower. Rejections are counted and are not errors of this node.
  *
- * Who may come in is decided before anything is allocated: path, sub-protocol, origin, number of connections. What a
- * stranger can send is bounded: a message has at most `MESSAGE_BYTES_MAX` bytes (ws closes the connection before it has
- * read more), text is refused, compression is off (one small frame could unpack to any size, and with it on everything
- * is 12 times slower). Each refusal is counted, none is an error of this node.
+ * A deliberate close sends status 4000 and the reason `Code: text`. A web page is rejected in the same way, after a
+ * completed upgrade, because a browser reports any HTTP rejection to the page as just "1006".
  *
- * A connection that ends for a reason says so in its close frame: status 4000, reason `Code: text`. So does the refusal of a
- * web page, which has to be let in for it: of an answer by HTTP a browser tells a page nothing but "1006".
- *
- * Weakness: a peer that vanishes without a word (a pulled cable) is not noticed here; the replica's heartbeats do that.
+ * Known limit: this layer does not detect a peer that vanishes silently (a pulled cable). The replica's heartbeats do.
  */
 import type { IncomingMessage, Server } from 'node:http';
 import type { Duplex } from 'node:stream';
@@ -30,52 +29,52 @@ import {
 } from './contract.ts';
 
 export interface SyncServerOptions {
-  /** A new connection; sets its callbacks at once. */
+  /** Receives a new connection and must set its callbacks immediately. */
   readonly accept: (connection: Connection) => void;
   /**
-   * Why a request may not become a connection, undefined when it may: for checks of its origin. Answered with 403, and to a
-   * page with `OriginForbidden`.
+   * Checks the origin. Returns the reason to reject the request, or undefined to accept it. A rejected request gets
+   * 403, or the close code `OriginForbidden` if it comes from a page.
    */
   readonly refusalOf?: ((request: IncomingMessage) => string | undefined) | undefined;
   /**
-   * Answers a request that would like to be upgraded to something else, such as `h2c`, as if it did not: with this server
-   * attached, Node takes it for none of its own. Default: refused, as an upgrade that is none.
+   * Serves a request for another kind of upgrade, such as `h2c`, as an ordinary request. Node stops doing that once
+   * an upgrade listener is attached. By default, such requests are rejected as invalid.
    */
   readonly answerOther?: ((request: IncomingMessage, socket: Duplex, head: Buffer) => void) | undefined;
-  /** Takes WebSockets of other paths, and says whether it does. Default: they are refused. */
+  /** Handles WebSockets at other paths. Returns true if it took the request. By default, they are rejected. */
   readonly upgradeOther?: ((request: IncomingMessage, socket: Duplex, head: Buffer) => boolean) | undefined;
-  /** Connections at a time; more are answered with 503. Default 256. */
+  /** The most concurrent connections. Further ones get 503. Default: 256. */
   readonly connectionsMax?: number | undefined;
   /** Default `BUFFER_BYTES_MAX`. */
   readonly bufferBytesMax?: number | undefined;
 }
 
-/** Why something that came in was refused. */
+/** Why incoming traffic was rejected. */
 export type Refusal =
-  /** No HTTP at all, or nothing within the time a request may take. */
+  /** The input was not HTTP, or the request timed out. */
   | 'garbage'
-  /** An upgrade to another path, to something that is no WebSocket, or with a broken header. */
+  /** The upgrade had another path, was not a WebSocket, or had an invalid header. */
   | 'handshake'
-  /** A WebSocket, and not for `SUBPROTOCOL`. */
+  /** The WebSocket did not offer `SUBPROTOCOL`. */
   | 'subprotocol'
-  /** `refusalOf` said so. */
+  /** `refusalOf` rejected it. */
   | 'origin'
   | 'tooMany'
-  /** On a connection: text, a message that is too long, a frame that breaks the rules. */
+  /** An open connection carried text, an oversized message or an invalid frame. */
   | 'badMessage';
 
 export interface SyncServer {
   readonly connectionCount: number;
-  /** How often something was refused, by why, since the beginning. */
+  /** Rejection counts since startup, by reason. */
   readonly refused: Readonly<Record<Refusal, number>>;
-  /** Takes no more connections and breaks those that are left: say goodbye first. Idempotent. */
+  /** Stops accepting connections and terminates the open ones, so close those gracefully first. Idempotent. */
   close(): void;
 }
 
-/** The pause after which a close that the other end does not answer is an end. */
+/** How long to wait for the peer to respond to a close before terminating the connection. */
 const CLOSE_TIMEOUT_MS = 1_000;
 
-/** `closeTimeout` is newer than the types of ws. */
+/** The type declarations of ws do not have `closeTimeout` yet. */
 const SOCKET_OPTIONS = {
   perMessageDeflate: false,
   maxPayload: MESSAGE_BYTES_MAX,
@@ -84,12 +83,12 @@ const SOCKET_OPTIONS = {
 
 const CLIENT_OPTIONS: ClientOptions = SOCKET_OPTIONS;
 
-/** Node gives each address of a name 250 ms before it tries the next. Where that was too short, each gets a long round trip. */
+/** Node tries each address of a host name for 250 ms. If that times out, the retry allows for a long round trip. */
 const SLOW_OPTIONS = { ...CLIENT_OPTIONS, autoSelectFamilyAttemptTimeout: 7_000 };
 
 /**
- * Takes connections on `server`, at `SYNC_PATH`. It becomes the one place for upgrades on that server, and answers
- * requests that are none. Listening, and closing the server, remain the caller's.
+ * Accepts connections on `server` at `SYNC_PATH`. It handles all upgrades on that server, and responds to input that is
+ * not HTTP. The caller still starts and closes the server.
  */
 export function attachSyncServer(server: Server, options: SyncServerOptions): SyncServer {
   const {
@@ -109,7 +108,7 @@ export function attachSyncServer(server: Server, options: SyncServerOptions): Sy
     badMessage: 0,
   };
   const sockets = new WebSocketServer({ ...SOCKET_OPTIONS, noServer: true, handleProtocols: () => SUBPROTOCOL });
-  // A browser takes no answer to the protocols that it offers but one of them.
+  // A browser accepts the upgrade only if the response selects a sub-protocol that it offered.
   const lastWords = new WebSocketServer({
     ...SOCKET_OPTIONS,
     noServer: true,
@@ -131,7 +130,7 @@ export function attachSyncServer(server: Server, options: SyncServerOptions): Sy
     };
     if (upgradeOther?.(request, socket, head) === true) return;
     if (request.url?.split('?', 1)[0] !== SYNC_PATH)
-      return refuse('handshake', '404 Not Found', 'RouteUnknown', `there are WebSockets at ${SYNC_PATH} only`);
+      return refuse('handshake', '404 Not Found', 'RouteUnknown', `WebSockets are accepted only at ${SYNC_PATH}.`);
     const refusal = refusalOf?.(request);
     if (refusal !== undefined) return refuse('origin', '403 Forbidden', 'OriginForbidden', refusal);
     if (!isOffered(request.headers['sec-websocket-protocol'])) {
@@ -139,27 +138,27 @@ export function attachSyncServer(server: Server, options: SyncServerOptions): Sy
         'subprotocol',
         '400 Bad Request',
         'VersionMismatch',
-        `the sub-protocol spoken here is ${SUBPROTOCOL}`,
+        `This node requires the sub-protocol ${SUBPROTOCOL}.`,
       );
     }
     if (sockets.clients.size >= connectionsMax)
-      return refuse('tooMany', '503 Service Unavailable', 'Refused', 'too many connections');
+      return refuse('tooMany', '503 Service Unavailable', 'Refused', 'Too many connections.');
     sockets.handleUpgrade(request, socket, head, (webSocket) => {
       accept(new WsConnection(webSocket, socket, addressOf(request), bufferBytesMax, () => count('badMessage')));
     });
   };
   const clientError = (_error: Error, socket: Duplex & { bytesWritten?: number }): void => {
     count('garbage');
-    // Whoever made the server may have an answer of its own; and in the middle of one there is nothing to say.
+    // The server's owner may send its own response. If a response has already started, no other can be sent.
     if (server.listenerCount('clientError') > 1) return;
-    if (socket.bytesWritten === 0) answer(socket, '400 Bad Request', 'this is no HTTP');
+    if (socket.bytesWritten === 0) answer(socket, '400 Bad Request', 'The request is not valid HTTP.');
     else socket.destroy();
   };
   sockets.on('wsClientError', (error, socket) => {
     count('handshake');
     answer(socket, '400 Bad Request', error.message);
   });
-  // That was counted.
+  // This rejection has already been counted.
   lastWords.on('wsClientError', (error, socket) => answer(socket, '400 Bad Request', error.message));
   server.on('upgrade', upgrade);
   server.on('clientError', clientError);
@@ -180,17 +179,17 @@ export function attachSyncServer(server: Server, options: SyncServerOptions): Sy
 }
 
 export interface DialOptions {
-  /** ms until the connection must stand, from the name's resolution to the end of the handshake. Default 10,000. */
+  /** The time allowed from name resolution to the end of the WebSocket handshake, in ms. Default: 10,000. */
   readonly handshakeTimeoutMs?: number | undefined;
   /** Default `BUFFER_BYTES_MAX`. */
   readonly bufferBytesMax?: number | undefined;
-  /** For `wss:`: the certificates (PEM) to trust, and no others. Default: those that Node trusts. */
+  /** For `wss:`, the only certificates (PEM) to trust. Default: those that Node trusts. */
   readonly ca?: string | undefined;
 }
 
 /**
- * Tries once to connect; see `DialOnce`. `url`: as `syncUrl` gives it. Fails with `DialFailed`, its `cause` what the
- * network said.
+ * Makes one attempt to connect; see `DialOnce`. `url` comes from `syncUrl`. Fails with `DialFailed`, whose `cause` is
+ * the network error.
  */
 export function dialWebSocket(
   url: string,
@@ -203,9 +202,7 @@ export function dialWebSocket(
     if (isOver) return;
     isOver = true;
     clearTimeout(timer);
-    failed(
-      new HearsayError('DialFailed', `${url} cannot be reached: ${reasonOf(cause) ?? textOf(cause)}`, { url }, cause),
-    );
+    failed(new HearsayError('DialFailed', `Cannot reach ${url}: ${reasonOf(cause) ?? textOf(cause)}.`, { url }, cause));
   };
   const connect = (options: ClientOptions): WebSocket => {
     const socket = new WebSocket(url, SUBPROTOCOL, ca === undefined ? options : { ...options, ca });
@@ -224,7 +221,7 @@ export function dialWebSocket(
     return socket;
   };
   let webSocket = connect(CLIENT_OPTIONS);
-  // Over all of it: the timeout of ws begins anew with every byte that arrives.
+  // An overall timeout. The timeout of ws restarts with every byte received.
   const timer = setTimeout(() => {
     fail(new Error(`no connection after ${handshakeTimeoutMs} ms`));
     webSocket.terminate();
@@ -244,13 +241,13 @@ class WsConnection implements Connection {
   readonly #socket: WebSocket;
   readonly #bufferBytesMax: number;
   readonly #countBadMessage: () => void;
-  /** What `onClose` will be told; undefined while nobody has ended the connection. */
+  /** The arguments for `onClose`. Undefined while the connection is open. */
   #end: { readonly code: string; readonly reason: string } | undefined;
   onMessage: (bytes: Uint8Array) => void = () => {};
   onProgress: (() => void) | undefined;
   onClose: (code: string, reason: string) => void = () => {};
 
-  /** `stream`: what `socket` reads from. */
+  /** `stream` is the underlying stream of `socket`. */
   constructor(socket: WebSocket, stream: Duplex, remote: string, bufferBytesMax: number, countBadMessage: () => void) {
     this.remote = remote;
     this.#socket = socket;
@@ -280,8 +277,8 @@ class WsConnection implements Connection {
     if (bytes.length > MESSAGE_BYTES_MAX) throw messageTooLong(bytes);
     this.#socket.send(bytes, SEND_OPTIONS);
     if (this.#socket.bufferedAmount <= this.#bufferBytesMax) return;
-    this.#end = closed('TooSlow', `${this.#socket.bufferedAmount} bytes wait for the other end to take them`);
-    // A close frame would have to wait behind them.
+    this.#end = closed('TooSlow', `the send buffer is full (${this.#socket.bufferedAmount} bytes)`);
+    // A close frame would be stuck behind the queued bytes.
     this.#socket.terminate();
   }
 
@@ -295,11 +292,11 @@ class WsConnection implements Connection {
     if (this.#end !== undefined) return;
     if (isBinary) return this.onMessage(data);
     this.#countBadMessage();
-    const { code, reason } = closed('BadMessage', 'text was sent, and only binary messages are spoken');
+    const { code, reason } = closed('BadMessage', 'text messages are not allowed');
     this.close(code, reason);
   }
 
-  /** Of ws, for a frame that breaks the rules, and of the socket; `close` follows either. */
+  /** Handles protocol errors from ws and errors from the socket. A `close` event follows both. */
   #erred(error: Error & { code?: string }): void {
     const isPeersFault = error.code?.startsWith('WS_ERR_') ?? false;
     if (isPeersFault) this.#countBadMessage();
@@ -309,27 +306,27 @@ class WsConnection implements Connection {
 
 const SEND_OPTIONS = { binary: true, compress: false } as const;
 
-/** Whether a list of sub-protocols, as in the header, has ours. */
+/** Returns true if the sub-protocol header includes `SUBPROTOCOL`. */
 function isOffered(header: string | undefined): boolean {
   return header?.split(',').some((name) => name.trim() === SUBPROTOCOL) ?? false;
 }
 
 function addressOf({ socket: { remoteAddress, remotePort } }: IncomingMessage): string {
-  // Of a socket that its other end has closed already, the system tells no address any more.
-  if (remoteAddress === undefined) return 'gone already';
+  // The system reports no address for a socket that the peer has already closed.
+  if (remoteAddress === undefined) return 'a disconnected peer';
   return remoteAddress.includes(':') ? `[${remoteAddress}]:${remotePort}` : `${remoteAddress}:${remotePort}`;
 }
 
 const hasTimedOutAddress = (error: Error): boolean =>
   error instanceof AggregateError && error.errors.some(({ code }) => code === 'ETIMEDOUT');
 
-/** Connecting to a name with several addresses ends in an error without a text of its own. */
+/** A failure to connect to a host with several addresses is an AggregateError with an empty message. */
 function textOf(error: Error): string {
   const inner = error instanceof AggregateError ? (error.errors[0] as Error | undefined) : undefined;
   return error.message || inner?.message || error.name;
 }
 
-/** Refuses before there is a WebSocket. The other end may be gone, and anything but well-behaved. */
+/** Rejects a request before the upgrade. The client may have disconnected or may misbehave. */
 function answer(socket: Duplex, status: string, text: string): void {
   socket.on('error', () => {});
   if (!socket.writable) return void socket.destroy();
