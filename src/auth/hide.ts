@@ -1,7 +1,7 @@
-/** Node's name for the method that prints an object; nobody calls it in a page. */
+/** The symbol of Node's custom inspection method. It has no effect in a browser. */
 const INSPECT = Symbol.for('nodejs.util.inspect.custom');
 
-/** Makes the secrets of an object invisible to those who list its properties or print it. */
+/** Hides an object's secrets from property enumeration and printing. */
 export function hide(holder: object, name: string): void {
   for (const property of Object.keys(holder)) Object.defineProperty(holder, property, { enumerable: false });
   Object.defineProperty(holder, INSPECT, { value: () => `${name}(hidden)` });

@@ -1,11 +1,11 @@
 /**
- * Invitations to the web app that a node serves: a code in the URL that somebody scans with a phone, where a token would be
- * too long to type. The page redeems it for a token of its own, and the code is worth nothing any more.
+ * Invitations to a node's web app. An invitation is a short code in a URL that a user scans with a phone, because a
+ * token is too long to type. The page exchanges the code for its own token, which invalidates the code.
  *
  *     text    `hi1_` + base64url(18 random bytes)
  *
- * Always true: a code lets one in, once, within a day; whoever has a wrong one learns nothing about others, neither from the
- * answer nor from its time; none of it is on a disk, so a node that starts again has forgotten them.
+ * Invariants: a code works once, within a day. A wrong code reveals nothing about valid ones, through either the
+ * response or its timing. Codes are kept only in memory, so a restart invalidates them.
  */
 import { createHash, randomBytes, timingSafeEqual } from 'node:crypto';
 import { HearsayError } from '../../crdts/error.ts';
@@ -13,7 +13,7 @@ import { HearsayError } from '../../crdts/error.ts';
 export interface Invitation {
   /** `hi1_…`. Secret until it is used. */
   readonly code: string;
-  /** Wall time. */
+  /** Wall-clock time at which the code expires. */
   readonly expiresMs: number;
 }
 
@@ -21,13 +21,13 @@ const PREFIX = 'hi1_';
 const CODE_BYTES = 18;
 const VALID_MS = 24 * 60 * 60 * 1_000;
 
-/** Open at a time; beyond it the oldest ends. Each is compared at every try. */
+/** The most open invitations. Above it, the oldest is dropped. Every attempt is compared with all of them. */
 const INVITATIONS_MAX = 100;
 
-/** Wrong tries of one address, within `TRIES_MS`: more than somebody who types needs, and nothing for one who guesses. */
+/** Failed attempts allowed per address within `TRIES_MS`. That is enough for typos and useless for guessing. */
 const TRIES_MAX = 10;
 const TRIES_MS = 60_000;
-/** Addresses that are remembered for it, some 100 bytes each. */
+/** The most addresses tracked for the rate limit, at about 100 bytes each. */
 const ADDRESSES_MAX = 1_024;
 
 interface Open {
@@ -57,23 +57,26 @@ export class Invitations {
   }
 
   /**
-   * Uses a code up. Returns what makes it good again, for when its holder could not be given what he came for. `from`: the
-   * address that he came from. Throws `InvitationRefused`, `TooManyTries`.
+   * Consumes a code. Returns a function that restores it, in case the token cannot be issued. `from` is the client's
+   * address. Throws `InvitationRefused`, `TooManyTries`.
    */
   use(code: string, from: string): () => void {
     const nowMs = this.#now();
     const tries = this.#triesOf(from, nowMs);
     if (tries.count >= TRIES_MAX) {
-      throw new HearsayError('TooManyTries', 'too many wrong codes came from there: try again in a minute');
+      throw new HearsayError(
+        'TooManyTries',
+        'Too many wrong invitation codes from this address. Try again in a minute.',
+      );
     }
     const digest = digestOf(code);
-    // All are compared, whichever it is.
+    // Compare with all codes, so that timing does not reveal which one matched.
     const [used] = this.#open.filter((each) => timingSafeEqual(each.digest, digest));
     if (used === undefined || used.expiresMs <= nowMs) {
       this.#countTry(from, tries);
       throw new HearsayError(
         'InvitationRefused',
-        'this invitation is not taken: each works once, for a day. Ask for a new one ("hearsay invite --app")',
+        'The invitation is invalid, used or expired. Each works once, within a day. Get a new one with "hearsay invite --app".',
       );
     }
     this.#open = this.#open.filter((each) => each !== used);
@@ -87,7 +90,7 @@ export class Invitations {
 
   #countTry(from: string, tries: Tries): void {
     tries.count++;
-    // Those who tried last are behind the others.
+    // Reinsert to keep the map ordered by last attempt.
     this.#tries.delete(from);
     this.#tries.set(from, tries);
     const [oldest] = this.#tries.keys();

@@ -1,8 +1,8 @@
 /**
- * Where a node has its cluster key from: a file that only its user can read, or the environment. Never an argument of a
- * command, which everybody on the machine can read.
+ * Loads and saves the cluster key. It comes from a file that only its owner can read, or from the environment. It is
+ * never a command-line argument, because all users of the machine can read those.
  *
- * Known limit: on Windows a file's mode says nothing, and who may read it is not checked.
+ * Known limit: file permissions are not checked on Windows, where the mode is meaningless.
  */
 import { randomBytes } from 'node:crypto';
 import {
@@ -25,25 +25,25 @@ import { type ClusterKey, parseKey } from './key.ts';
 
 export const KEY_VARIABLE = 'HEARSAY_KEY';
 
-/** A key has 47 characters; more room than that is for white space only. */
+/** A key has 47 characters. The rest is room for whitespace. */
 const FILE_BYTES_MAX = 1024;
 
 export interface KeySource {
-  /** Goes before the environment. */
+  /** Takes precedence over the environment. */
   readonly file?: string | undefined;
-  /** The environment; the key is removed from it, so that no child process and no crash report gets it. */
+  /** The environment. The key is deleted from it, so that child processes and crash reports do not get it. */
   readonly env?: Record<string, string | undefined> | undefined;
 }
 
 /**
- * The key from where it is; undefined when there is none. Throws `InvalidKey`, `KeyFileUnreadable` and `KeyFileExposed`
- * (others may read the file).
+ * Returns the key, or undefined if none is configured. Throws `InvalidKey`, `KeyFileUnreadable`, or `KeyFileExposed` if
+ * other users can access the file.
  */
 export function loadKey({ file, env }: KeySource): ClusterKey | undefined {
   const text = env?.[KEY_VARIABLE];
   if (env !== undefined) delete env[KEY_VARIABLE];
   if (file !== undefined) return loadKeyFile(file);
-  // Set to nothing is how some supervisors say "not set".
+  // Some supervisors represent an unset variable as an empty one.
   return text === undefined || text === '' ? undefined : parseKey(text);
 }
 
@@ -52,18 +52,18 @@ export function loadKeyFile(file: string): ClusterKey {
   return parseKey(readPrivately(file));
 }
 
-/** Opened once, and looked at through what was opened: the file behind a name may change in between. */
+/** Checks and reads through one descriptor, because the path could be replaced between the two steps. */
 function readPrivately(file: string): string {
   let descriptor: number | undefined;
   try {
-    // Not to wait for a writer, where the name is that of a pipe.
+    // O_NONBLOCK avoids waiting for a writer if the path is a pipe.
     descriptor = openSync(file, constants.O_RDONLY | (constants.O_NONBLOCK ?? 0));
     const stats = fstatSync(descriptor);
-    if (!stats.isFile()) throw unreadable(file, 'it is no file');
+    if (!stats.isFile()) throw unreadable(file, 'it is not a regular file');
     if (process.platform !== 'win32' && (stats.mode & 0o077) !== 0) throw exposed(file, stats.mode & 0o777);
     const buffer = Buffer.alloc(FILE_BYTES_MAX + 1);
     const length = readSync(descriptor, buffer, 0, buffer.length, 0);
-    if (length > FILE_BYTES_MAX) throw unreadable(file, `it has more than ${FILE_BYTES_MAX} bytes, and a key has 47`);
+    if (length > FILE_BYTES_MAX) throw unreadable(file, `it has more than ${FILE_BYTES_MAX} bytes, but a key has 47`);
     return asciiOf(buffer.subarray(0, length));
   } catch (error) {
     throw error instanceof HearsayError ? error : unreadable(file, (error as Error).message, error);
@@ -73,8 +73,8 @@ function readPrivately(file: string): string {
 }
 
 /**
- * Writes the key to a new file that only this user can read: all of it or nothing, also when the power fails. Throws
- * `KeyFileExists` (a key that is overwritten is gone) unless `replace`, and `KeyFileNotWritable`.
+ * Writes the key to a new file that only this user can read. The write is atomic, even on power loss. Unless `replace`
+ * is set, throws `KeyFileExists` instead of destroying an existing key. Also throws `KeyFileNotWritable`.
  */
 export function saveKey(file: string, key: ClusterKey, { replace = false }: { replace?: boolean } = {}): void {
   const draft = `${file}.${randomBytes(6).toString('hex')}.tmp`;
@@ -86,11 +86,11 @@ export function saveKey(file: string, key: ClusterKey, { replace = false }: { re
   } catch (error) {
     remove(draft);
     if ((error as NodeJS.ErrnoException).code === 'EEXIST') {
-      throw new HearsayError('KeyFileExists', `there is a file ${file} already: remove it, or choose another`, {
+      throw new HearsayError('KeyFileExists', `${file} already exists. Remove it or choose another path.`, {
         file,
       });
     }
-    const text = `the key cannot be written to ${file}: ${(error as Error).message}`;
+    const text = `Cannot write the key to ${file}: ${(error as Error).message}.`;
     throw new HearsayError('KeyFileNotWritable', text, { file }, error);
   }
 }
@@ -105,7 +105,7 @@ function writeDurably(file: string, text: string): void {
   }
 }
 
-/** A second name for the draft fails where one is taken; renaming would not. */
+/** Uses a hard link because it fails if the file exists. A rename would overwrite it. */
 function publish(draft: string, file: string): void {
   linkSync(draft, file);
   unlinkSync(draft);
@@ -115,16 +115,16 @@ function remove(file: string): void {
   try {
     unlinkSync(file);
   } catch {
-    // It was never made.
+    // The file was never created.
   }
 }
 
 function unreadable(file: string, why: string, cause?: unknown): HearsayError {
-  return new HearsayError('KeyFileUnreadable', `the key cannot be read from ${file}: ${why}`, { file }, cause);
+  return new HearsayError('KeyFileUnreadable', `Cannot read the key from ${file}: ${why}.`, { file }, cause);
 }
 
 function exposed(file: string, mode: number): HearsayError {
   const octal = mode.toString(8).padStart(3, '0');
-  const text = `others than you may read or write the key in ${file} (mode ${octal}): say "chmod 600 ${file}"`;
+  const text = `Other users can read or write the key file ${file} (mode ${octal}). Run "chmod 600 ${file}".`;
   return new HearsayError('KeyFileExposed', text, { file, mode: octal });
 }

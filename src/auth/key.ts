@@ -1,13 +1,13 @@
 /**
- * The cluster key: 32 random bytes that every member of a cluster holds, and nobody else. Who proves it is a member.
+ * The cluster key: 32 random bytes that only the members of a cluster hold. A peer that proves it is a member.
  *
- * As text it is `hk1_` and 43 characters of base64url. Nothing but `text()` shows it: not a log line, not `JSON.stringify`,
- * not an error message; the bytes themselves leave this file only as what is derived from them, each by HKDF (RFC 5869)
- * under a label of its own, so that none of them tells anything about another:
+ * Its text form is `hk1_` followed by 43 base64url characters. Only `text()` reveals it; logs, `JSON.stringify` and
+ * error messages do not. Other code uses only derived keys. Each comes from HKDF (RFC 5869) with its own label, so none
+ * reveals anything about another:
  *
  *     hearsay seal 1         the pre-shared key of the handshake (transport/seal.ts)
- *     hearsay discovery 1    8 bytes that tell clusters apart in announcements; not secret
- *     hearsay token 1        the key under which the secrets of tokens are made (token.ts)
+ *     hearsay discovery 1    8 bytes that identify the cluster in announcements; not secret
+ *     hearsay token 1        the key from which token secrets are derived (token.ts)
  */
 import { HearsayError } from '../../crdts/error.ts';
 import { hide } from './hide.ts';
@@ -22,16 +22,16 @@ const TEXT = /^hk1_[A-Za-z0-9_-]{43}$/;
 
 export class ClusterKey {
   readonly #bytes: Uint8Array;
-  /** What both sides of a handshake between members mix in. Secret. */
+  /** The pre-shared key for handshakes between members. Secret. */
   readonly sealPsk: Uint8Array;
-  /** What the secrets of tokens are made with. Secret. */
+  /** The key from which token secrets are derived. Secret. */
   readonly tokenKey: Uint8Array;
-  /** Tells clusters apart; whoever has it can do nothing with it. */
+  /** Identifies the cluster. It is not secret and grants no access. */
   readonly discoveryTag: Uint8Array;
 
-  /** `bytes`: `KEY_BYTES` of them, which are copied. */
+  /** Copies `bytes`, which must have length `KEY_BYTES`. */
   constructor(bytes: Uint8Array) {
-    if (bytes.length !== KEY_BYTES) throw invalid(`it has ${bytes.length} bytes and not ${KEY_BYTES}`);
+    if (bytes.length !== KEY_BYTES) throw invalid(`it has ${bytes.length} bytes instead of ${KEY_BYTES}`);
     this.#bytes = bytes.slice();
     this.sealPsk = derive(bytes, 'hearsay seal 1', KEY_BYTES);
     this.tokenKey = derive(bytes, 'hearsay token 1', KEY_BYTES);
@@ -39,7 +39,7 @@ export class ClusterKey {
     hide(this, 'ClusterKey');
   }
 
-  /** The key itself, for a file or a person who asked for it. */
+  /** Returns the secret key as text, to save it or show it on request. */
   text(): string {
     return PREFIX + Buffer.from(this.#bytes).toString('base64url');
   }
@@ -51,28 +51,27 @@ export class ClusterKey {
 
 export const generateKey = (): ClusterKey => new ClusterKey(nodePrimitives.randomBytes(KEY_BYTES));
 
-/** White space around the key is ignored. Throws `InvalidKey`, which never quotes what it was given. */
+/** Ignores surrounding whitespace. Throws `InvalidKey`, whose message never quotes the input. */
 export function parseKey(text: string): ClusterKey {
   const trimmed = text.trim();
   if (trimmed === '') throw invalid('it is empty');
-  if (trimmed.startsWith('ht1_'))
-    throw invalid('this is a token, as leaves have; the key of the cluster begins with hk1_');
+  if (trimmed.startsWith('ht1_')) throw invalid('this is a token for a leaf, and a cluster key begins with hk1_');
   if (!trimmed.startsWith(PREFIX)) throw invalid(`it does not begin with ${PREFIX}`);
   const length = trimmed.length - PREFIX.length;
   if (length !== 43)
-    throw invalid(`${length} characters follow ${PREFIX}, and 43 should: it was cut, or something was added`);
-  if (!TEXT.test(trimmed)) throw invalid(`it has characters that are none of A–Z, a–z, 0–9, "-" and "_"`);
+    throw invalid(`it has ${length} characters after ${PREFIX} instead of 43, so it is truncated or has extra text`);
+  if (!TEXT.test(trimmed)) throw invalid(`it has characters other than A–Z, a–z, 0–9, "-" and "_"`);
   const key = new ClusterKey(Buffer.from(trimmed.slice(PREFIX.length), 'base64url'));
-  // The last character has two bits that stand for nothing; other ones are a typing error that would go unnoticed.
+  // The last character has two unused bits. Nonzero ones are a typo that would otherwise go unnoticed.
   if (key.text() !== trimmed) throw invalid('its last character is wrong');
   return key;
 }
 
-/** HKDF-SHA256 without a salt: the input is as good as random already. */
+/** HKDF-SHA256. It needs no salt, because the input is already uniformly random. */
 export const derive = (secret: Uint8Array, label: string, byteCount: number): Uint8Array =>
   nodePrimitives.hkdf(secret, NO_SALT, label, byteCount);
 
 function invalid(what: string): HearsayError {
-  const how = 'copy it again from "hearsay invite", or from the file that a member has it in';
-  return new HearsayError('InvalidKey', `this is not the key of a cluster: ${what}; ${how}`);
+  const how = `Copy it again from "hearsay invite" or from a member's key file.`;
+  return new HearsayError('InvalidKey', `Invalid cluster key: ${what}. ${how}`);
 }

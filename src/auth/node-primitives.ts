@@ -1,8 +1,8 @@
 /**
- * The primitives of cryptography (primitives.ts) in Node: OpenSSL, by way of `node:crypto`.
+ * The cryptographic primitives (primitives.ts) for Node, using OpenSSL through `node:crypto`.
  *
- * Each frame of each link comes through `seal` and `open`. What they cost is mostly Node's calls, 3–4 µs for a small frame:
- * so there are as few as can be, and nothing is copied that is large.
+ * Every frame of every link passes through `seal` and `open`. Their cost is mostly Node's call overhead, 3–4 µs for a
+ * small frame. They therefore make as few calls as possible and avoid copying large inputs.
  */
 import {
   createCipheriv,
@@ -23,10 +23,10 @@ import { type KeyPair, type Primitives, TAG_BYTES } from './primitives.ts';
 const ALGORITHM = 'chacha20-poly1305';
 const OPTIONS = { authTagLength: TAG_BYTES } as const;
 
-/** Up to here parts are copied into one: a call of the cipher for each would cost more. */
+/** Up to this size, concatenating the parts is cheaper than calling the cipher for each. */
 const COPY_BYTES_MAX = 4096;
 
-/** In front of a raw X25519 key, to make it one that Node imports (RFC 8410). */
+/** DER prefixes that let Node import a raw X25519 key (RFC 8410). */
 const PUBLIC_DER = Buffer.from('302a300506032b656e032100', 'hex');
 const PRIVATE_DER = Buffer.from('302e020100300506032b656e04220420', 'hex');
 

@@ -1,21 +1,22 @@
 /**
- * Tokens: what a leaf proves instead of the cluster key, and what a client of the HTTP API shows that is on another machine.
- * A token lets one app read, or read and write, what is under some prefixes, until some time, and can be revoked by its id.
- * One for `admin` may besides do over HTTP what concerns the whole store or cluster; for a leaf it is one for writing.
+ * Tokens authenticate leaves, which do not hold the cluster key, and remote clients of the HTTP API. A token grants
+ * read or write access under some prefixes. It can expire and can be revoked by its id. An `admin` token also allows
+ * store-wide and cluster operations over HTTP; for a leaf, it acts as a write token.
  *
  *     text    `ht1_` + base64url(claims ‖ secret)
  *     claims  version 1 · id, 8 bytes · 0 read, 1 write, 2 admin · expiry in s, 0 for never · count · prefixes in order
  *     secret  HMAC-SHA256(token key of the cluster, claims)
  *
- * So a member knows the secret of every token from its claims alone: nothing is stored to make one, only to revoke one.
- * Whoever changes a claim has no secret for it. The claims are no secret: a leaf shows them before it proves the token.
+ * A member can derive any token's secret from its claims, so verifying a token needs no stored state except
+ * revocations. Changing a claim invalidates the secret. The claims are public: a leaf sends them before it proves the
+ * token.
  *
- * Here is what its bearer needs, also in a web page. Members make and check tokens in issuer.ts.
+ * This file has what a token's holder needs, and also runs in web pages. Members create and verify tokens in issuer.ts.
  *
- * Known weakness: who holds a token knows what members know of it, and can play a member towards another leaf that uses
- * *the same* token. One token for each leaf.
+ * Known weakness: a token's holder knows the same secret as the members, and can impersonate a member to another leaf
+ * that uses *the same* token. Give each leaf its own token.
  *
- * The idea of a secret that is a MAC of what it stands for: Birgisson et al., *Macaroons* (2014), without the chain.
+ * Source for using a MAC of the claims as the secret: Birgisson et al., *Macaroons* (2014), without the chaining.
  */
 import { concat, decodeUtf8, Reader, Writer } from '../../crdts/bytes.ts';
 import { HearsayError } from '../../crdts/error.ts';
@@ -30,18 +31,18 @@ export type TokenMode = (typeof TOKEN_MODES)[number];
 export interface TokenClaims {
   /** 16 hexadecimal digits. */
   readonly id: string;
-  /** Each may what those before it may. */
+  /** Each mode includes the earlier ones in `TOKEN_MODES`. */
   readonly mode: TokenMode;
-  /** Wall time, whole seconds; null: it does not expire. */
+  /** Wall-clock expiry time, a whole number of seconds in ms. Null if the token never expires. */
   readonly expiresMs: number | null;
-  /** 1–100, sorted, each once; the empty prefix is everything. */
+  /** 1–100 sorted, distinct key prefixes. The empty prefix covers all keys. */
   readonly prefixes: readonly string[];
 }
 
-/** As many as a leaf may have interests; each is looked at for every record. */
+/** The same as the limit on a leaf's interests. Each prefix is checked for every record. */
 export const TOKEN_PREFIXES_MAX = 100;
 
-/** All claims together: what a stranger may send before it has proven anything, and what a person can still paste. */
+/** The size limit of the encoded claims. It bounds unauthenticated input and keeps a token short enough to paste. */
 export const CLAIMS_BYTES_MAX = 4096;
 
 const VERSION = 1;
@@ -57,7 +58,7 @@ const encoder = new TextEncoder();
 
 export class Token {
   readonly claims: TokenClaims;
-  /** As they are shown to a member. */
+  /** The encoded claims, as sent to a member. */
   readonly claimBytes: Uint8Array;
   readonly #secret: Uint8Array;
 
@@ -68,17 +69,17 @@ export class Token {
     hide(this, 'Token');
   }
 
-  /** The token itself, secret and all. */
+  /** Returns the token as text, including its secret. */
   text(): string {
     return PREFIX + toBase64Url(concat([this.claimBytes, this.#secret]));
   }
 
-  /** What the leaf mixes into its handshake. Secret. */
+  /** Returns the leaf's pre-shared key for the handshake. Secret. */
   sealPsk(primitives: Primitives): Uint8Array {
     return pskOf(primitives, this.#secret);
   }
 
-  /** In a time that does not tell how nearly. */
+  /** Compares in constant time. */
   hasSecret(primitives: Primitives, secret: Uint8Array): boolean {
     return primitives.isEqual(this.#secret, secret);
   }
@@ -88,44 +89,45 @@ export class Token {
   }
 }
 
-/** White space around it is ignored. Throws `InvalidToken`, which never quotes it. Does not tell whether a cluster accepts it. */
+/** Ignores surrounding whitespace. Throws `InvalidToken`, which never quotes the input. Does not verify the secret. */
 export function parseToken(text: string): Token {
   const trimmed = text.trim();
   if (trimmed.startsWith('hk1_')) {
-    throw invalidToken('this is the key of a cluster: a leaf needs a token, made by "hearsay token create"');
+    throw invalidToken('this is a cluster key. A leaf needs a token from "hearsay token create"');
   }
   if (!trimmed.startsWith(PREFIX)) throw invalidToken(`it does not begin with ${PREFIX}`);
   if (trimmed.length > TEXT_CHARS_MAX) throw invalidToken('it is too long');
   const bytes = fromBase64Url(trimmed.slice(PREFIX.length));
-  if (bytes === undefined) throw invalidToken('it was cut, or something was added');
+  if (bytes === undefined) throw invalidToken('it is truncated or has extra text');
   const at = Math.max(0, bytes.length - SECRET_BYTES);
   const claimBytes = bytes.slice(0, at);
   return new Token(decodeClaims(claimBytes), claimBytes, bytes.slice(at));
 }
 
-/** What both sides of a handshake with a token mix in, from its secret. */
+/** Derives the handshake's pre-shared key from a token's secret. */
 export const pskOf = (primitives: Primitives, secret: Uint8Array): Uint8Array =>
   primitives.hkdf(secret, NO_SALT, 'hearsay seal 1', 32);
 
 /**
- * The claims of a new token, and their bytes. `expiresMs` is rounded up to a second. Throws `InvalidToken` for claims that no
- * token can have.
+ * Returns the claims of a new token and their encoding. `expiresMs` is rounded up to a whole second. Throws
+ * `InvalidToken` for invalid claims.
  */
 export function newClaims({ id, mode, expiresMs, prefixes: wanted }: TokenClaims): [TokenClaims, Uint8Array] {
   const prefixes = [...new Set(wanted)].toSorted();
   const expiresS = expiresMs === null ? 0 : Math.ceil(expiresMs / 1000);
   const wrong =
-    wrongWith({ id, mode, expiresS, prefixes }) ?? (expiresMs !== null && expiresS === 0 ? 'its expiry' : undefined);
-  if (wrong !== undefined) throw invalidToken(`no token can be made with this: ${wrong}`);
+    wrongWith({ id, mode, expiresS, prefixes }) ??
+    (expiresMs !== null && expiresS === 0 ? 'the expiry is out of range' : undefined);
+  if (wrong !== undefined) throw invalidToken(wrong);
   const claims: TokenClaims = { id, mode, expiresMs: expiresMs === null ? null : expiresS * 1000, prefixes };
   const bytes = encodeClaims(claims);
   if (bytes.length > CLAIMS_BYTES_MAX) {
-    throw invalidToken(`the prefixes take ${bytes.length} bytes with the rest, and ${CLAIMS_BYTES_MAX} is the most`);
+    throw invalidToken(`the prefixes are too long (${bytes.length} bytes of claims, limit ${CLAIMS_BYTES_MAX})`);
   }
   return [claims, bytes];
 }
 
-/** Throws `InvalidToken` for whatever `encodeClaims` has not made. */
+/** Throws `InvalidToken` for anything that `encodeClaims` would not produce. */
 export function decodeClaims(bytes: Uint8Array): TokenClaims {
   let claims: TokenClaims;
   try {
@@ -133,22 +135,22 @@ export function decodeClaims(bytes: Uint8Array): TokenClaims {
   } catch (error) {
     throw error instanceof HearsayError && error.code === 'InvalidToken'
       ? error
-      : invalidToken('its claims are damaged');
+      : invalidToken('its claims are corrupt');
   }
-  // One encoding for each: a token cannot be revoked in one and used in another.
-  if (!isSame(encodeClaims(claims), bytes)) throw invalidToken('its claims are damaged');
+  // Require the canonical encoding, so that a revoked token cannot be reused in another encoding.
+  if (!isSame(encodeClaims(claims), bytes)) throw invalidToken('its claims are corrupt');
   return claims;
 }
 
 function readClaims(reader: Reader): TokenClaims {
   const version = reader.byte();
-  if (version !== VERSION) throw invalidToken(`it is of version ${version}, and this node knows version ${VERSION}`);
+  if (version !== VERSION) throw invalidToken(`it has version ${version}, but this node supports ${VERSION}`);
   const id = hex(reader.bytes(ID_BYTES));
   const mode = TOKEN_MODES[reader.byte()] ?? 'none';
   const expiresS = reader.varint();
   const prefixes = Array.from({ length: reader.byte() }, () => decodeUtf8(reader.blob()));
   if (mode === 'none' || wrongWith({ id, mode, expiresS, prefixes }) !== undefined)
-    throw invalidToken('its claims make no sense');
+    throw invalidToken('its claims are invalid');
   return { id, mode, expiresMs: expiresS === 0 ? null : expiresS * 1000, prefixes };
 }
 
@@ -171,13 +173,13 @@ interface Raw {
 }
 
 function wrongWith({ id, mode, expiresS, prefixes }: Raw): string | undefined {
-  if (!/^[0-9a-f]{16}$/.test(id)) return 'an id has 16 hexadecimal digits';
-  if (!TOKEN_MODES.includes(mode)) return `a mode is one of ${TOKEN_MODES.join(', ')}`;
-  if (!Number.isInteger(expiresS) || expiresS < 0 || expiresS > EXPIRY_S_MAX) return 'its expiry';
-  if (prefixes.length === 0 || prefixes.length > TOKEN_PREFIXES_MAX) return `it has 1–${TOKEN_PREFIXES_MAX} prefixes`;
-  if (prefixes.some((prefix) => !isWellFormed(prefix))) return 'a prefix is well-formed text';
-  if (prefixes.some((prefix, i) => i > 0 && prefix <= (prefixes[i - 1] as string))) return 'prefixes are in order';
-  if (mode === 'admin' && prefixes[0] !== '') return 'one for admin is for all keys';
+  if (!/^[0-9a-f]{16}$/.test(id)) return 'the id must be 16 hexadecimal digits';
+  if (!TOKEN_MODES.includes(mode)) return `the mode must be one of ${TOKEN_MODES.join(', ')}`;
+  if (!Number.isInteger(expiresS) || expiresS < 0 || expiresS > EXPIRY_S_MAX) return 'the expiry is out of range';
+  if (prefixes.length === 0 || prefixes.length > TOKEN_PREFIXES_MAX) return `it needs 1–${TOKEN_PREFIXES_MAX} prefixes`;
+  if (prefixes.some((prefix) => !isWellFormed(prefix))) return 'prefixes must be valid Unicode';
+  if (prefixes.some((prefix, i) => i > 0 && prefix <= (prefixes[i - 1] as string))) return 'prefixes must be sorted';
+  if (mode === 'admin' && prefixes[0] !== '') return 'an admin token must cover all keys';
   return undefined;
 }
 
@@ -185,5 +187,4 @@ const isWellFormed = (text: string): boolean => typeof text === 'string' && !/\p
 
 const isSame = (a: Uint8Array, b: Uint8Array): boolean => a.length === b.length && a.every((byte, i) => byte === b[i]);
 
-export const invalidToken = (what: string): HearsayError =>
-  new HearsayError('InvalidToken', `this is not a token that can be used: ${what}`);
+export const invalidToken = (what: string): HearsayError => new HearsayError('InvalidToken', `Invalid token: ${what}.`);
