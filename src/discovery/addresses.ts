@@ -1,22 +1,22 @@
 /**
- * Which addresses of this machine others may reach it at.
+ * Finds the addresses at which other nodes can reach this machine.
  *
- * Link-local IPv6 addresses (fe80::…) are left out: they mean something only together with the name of a network
- * interface of the one who dials, and a URL has no place for it. IPv4 link-local ones (169.254.…) are kept: two laptops
- * with a cable between them have nothing else.
+ * Link-local IPv6 addresses (fe80::…) are excluded. They need the name of the dialer's network interface, which a URL
+ * cannot carry. Link-local IPv4 addresses (169.254.…) are kept, because two laptops joined by a cable have no others.
  */
 import { isIPv4, isIPv6 } from 'node:net';
 import type { NetworkInterfaceInfo } from 'node:os';
 
-/** As `os.networkInterfaces()` gives it. */
+/** The result of `os.networkInterfaces()`. */
 export type Interfaces = Readonly<Record<string, readonly NetworkInterfaceInfo[] | undefined>>;
 
-/** Addresses to announce. A machine with more has them on bridges and tunnels that lead nowhere. */
+/** The most addresses to announce. Any more usually belong to bridges and tunnels that peers cannot reach. */
 export const OWN_URLS_MAX = 16;
 
 /**
- * The URLs at which a node that listens at `host`, `port` may be reached. A wildcard host (`0.0.0.0`: IPv4, `::`: both)
- * stands for every address but loopback and IPv6 link-local; with none, for loopback. Any other host stands for itself.
+ * Returns the URLs of a node that listens on `host` and `port`. A wildcard host (`0.0.0.0` for IPv4, `::` for both)
+ * expands to all addresses except loopback and link-local IPv6, or to loopback if there are none. Any other host is
+ * used as it is.
  */
 export function ownUrls(host: string, port: number, isTls: boolean, interfaces: Interfaces): string[] {
   if (host !== '0.0.0.0' && host !== '::') return isLinkLocal6(host) ? [] : [urlOf(host, port, isTls)];
@@ -25,7 +25,7 @@ export function ownUrls(host: string, port: number, isTls: boolean, interfaces: 
     return !internal && (family === 'IPv4' || host === '::') && !isLinkLocal6(address);
   });
   if (usable.length === 0) return [urlOf('127.0.0.1', port, isTls)];
-  // IPv4 first: it is what most networks let through.
+  // IPv4 goes first, because it works on most networks.
   const order = usable.toSorted((one, other) => one.family.localeCompare(other.family));
   return [...new Set(order.map(({ address }) => urlOf(address, port, isTls)))].slice(0, OWN_URLS_MAX);
 }
@@ -34,12 +34,12 @@ export function urlOf(host: string, port: number, isTls: boolean): string {
   return `${isTls ? 'https' : 'http'}://${isIPv6(host) ? `[${host}]` : host}:${port}`;
 }
 
-/** fe80::/10, with or without the name of an interface. */
+/** Matches fe80::/10, with or without an interface name. */
 export const isLinkLocal6 = (address: string): boolean => isIPv6(address) && /^fe[89ab]/i.test(address);
 
 /**
- * Whether an address that somebody announces may be dialled: one of a single machine, and no link-local IPv6. Loopback is
- * this machine, whoever says so.
+ * Returns true if an announced address may be dialled: it must be unicast and not link-local IPv6. Loopback is
+ * rejected, because it would lead to this machine instead of the announcer.
  */
 export function isAnnouncable(address: string): boolean {
   if (isIPv4(address)) {
@@ -52,7 +52,7 @@ export function isAnnouncable(address: string): boolean {
   return !isUnspecifiedOrLoopback && !isIPv4InDisguise && !/^ff/i.test(address) && !isLinkLocal6(address);
 }
 
-/** Every address with its interface, in a fixed order: another one means that connections may be dead. */
+/** Lists all addresses with their interfaces in a fixed order. If the result changes, connections may be dead. */
 export function fingerprintOf(interfaces: Interfaces): string {
   const lines = Object.entries(interfaces).flatMap(([name, infos]) =>
     (infos ?? []).filter(({ internal }) => !internal).map(({ address }) => `${name} ${address}`),

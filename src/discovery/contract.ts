@@ -1,82 +1,82 @@
 /**
- * What a node needs to find others on its network without being told an address: it announces itself, and hears others.
+ * The discovery interface. A node announces itself and listens for others, so that it needs no configured addresses.
  *
- * Discovery is a convenience and no source of truth. What is heard may be forged, late or wrong: it is a reason to dial
- * somebody, who then has to prove that he belongs here. Nothing that is heard ends a link. And a node works without it:
- * whatever happens to the network or its sockets becomes a status and a warning, never an exception.
+ * Discovery is only a hint. An announcement may be forged, stale or wrong. It causes a dial, and the peer must then
+ * authenticate. No announcement ever closes a link. A node also works without discovery: network and socket errors
+ * become a status and a warning, never an exception.
  *
- * Two clusters on one network are told apart by their *tag*, which is derived from the cluster key and tells nothing about
- * it. Nodes of another cluster are reported too: a node that has no key yet wants to say whom it hears.
+ * Clusters on one network are distinguished by their *tag*, which is derived from the cluster key and does not reveal
+ * it. Nodes of other clusters are reported too, so that a node without a key can list the nodes nearby.
  *
- * Written once as tests in test/discovery/discovery.contract.ts, and run over each implementation.
+ * test/discovery/discovery.contract.ts tests this contract against every implementation.
  */
 import type { HearsayError } from '../../crdts/error.ts';
 
-/** Characters of a name; more are cut off. */
+/** Longer names are truncated. */
 export const ANNOUNCED_NAME_CHARS_MAX = 64;
 
 export interface Announcement {
-  /** Where the node listens. */
+  /** The port that the node listens on. */
   readonly port: number;
-  /** The port speaks TLS. Default: no. */
+  /** True if the port uses TLS. Default: false. */
   readonly isTls?: boolean | undefined;
   /** 16 hexadecimal digits. */
   readonly tag: string;
   /** The node id, 32 hexadecimal digits. */
   readonly node: string;
-  /** For people. */
+  /** A human-readable name. */
   readonly name: string;
-  /** Of the announcement's format: 1. */
+  /** The version of the announcement format: 1. */
   readonly version: number;
 }
 
-/** A node that was heard. */
+/** A discovered node. */
 export interface Sighting {
   readonly node: string;
   readonly name: string;
   readonly tag: string;
   readonly version: number;
-  /** Where it may be reached, the likeliest first, such as `http://192.168.1.7:7717`; at most 8, perhaps none. */
+  /** 0–8 URLs of the node, such as `http://192.168.1.7:7717`. The one most likely to work comes first. */
   readonly urls: readonly string[];
 }
 
 export interface DiscoveryEvents {
   /**
-   * A node was heard: for the first time, with something new, or again (at most once a second). `isOurs`: its tag is this
-   * node's; if not, it belongs to another cluster, or this node to none.
+   * Called when a node is first discovered, when its announcement changes, and for repeats at most once a second.
+   * `isOurs` is true if its tag matches this node's. Otherwise it is in another cluster, or this node has none.
    */
   readonly seen: (sighting: Sighting, isOurs: boolean) => void;
-  /** A node has said goodbye, or was not heard for some minutes. It may still be there. */
+  /** Called when a node sends a goodbye or has been silent for some minutes. It may still be running. */
   readonly gone: (node: string) => void;
-  /** The addresses of this machine have changed: connections may be dead, and others possible. */
+  /** Called when this machine's addresses change. Connections may be dead, and new ones may be possible. */
   readonly changed: () => void;
-  /** It does not work, for a new reason (`DiscoveryUnavailable`), or does again (null). */
+  /** Called with `DiscoveryUnavailable` when discovery fails for a new reason, and with null when it recovers. */
   readonly warned: (error: HearsayError | null) => void;
 }
 
 export interface DiscoveryOptions {
-  /** The tag of this node's cluster; null while it has none. An announcement brings its own. */
+  /** The tag of this node's cluster, or null if it has none. The tag of an announcement overrides it. */
   readonly tag: string | null;
   readonly events: DiscoveryEvents;
 }
 
 export interface DiscoveryStatus {
   readonly state: 'listening' | 'failed' | 'stopped';
-  /** What does not work; null when all does. */
+  /** The current problem, or null if there is none. */
   readonly warning: string | null;
-  /** The addresses of this machine at which it listens and announces. */
+  /** The local addresses on which discovery listens and announces. */
   readonly interfaces: readonly string[];
   readonly sightings: readonly (Sighting & { readonly isOurs: boolean })[];
-  /** Announcements that were nonsense, or for which there was no room. */
+  /** The number of announcements ignored because they were malformed or over a limit. */
   readonly refused: number;
 }
 
 export interface Discovery {
   readonly status: DiscoveryStatus;
-  /** Announces this node from now on, instead of what it announced before; null: not any more. */
+  /** Replaces this node's announcement. Null stops announcing. */
   announce(announcement: Announcement | null): void;
-  /** Asks who is there, once more: somebody is missed. What is heard is told as ever. */
+  /** Sends another query, for example because a peer is missing. Results arrive through `seen`. */
   look(): void;
-  /** Says goodbye and hears nothing more. Resolves within about a second; never rejects. Idempotent. */
+  /** Sends a goodbye and stops listening. Resolves within about a second and never rejects. Idempotent. */
   stop(): Promise<void>;
 }

@@ -1,16 +1,16 @@
 /**
- * What an announcement looks like in DNS-SD, and reading those of others.
+ * Encodes and parses announcements as DNS-SD records.
  *
  *     _hearsay._tcp.local           PTR   <node id>._hearsay._tcp.local
  *     <node id>._hearsay._tcp…      SRV   port 7717, host hearsay-<node id>.local
  *                                   TXT   c=<tag>  n=<node id>  v=1  m=<name>  t=1 (only with TLS)
  *     hearsay-<node id>.local       A, AAAA
  *
- * A PTR with time to live 0 is a goodbye. The host is a name of its own, since machines on one network may well have the
- * same name, and then each would seem to have the other's addresses too.
+ * A PTR with a TTL of 0 is a goodbye. Each node uses its own host name, because two machines on a network may share a
+ * name, and each would then appear to have the other's addresses.
  *
- * Packets come from anybody: nothing in them is believed before it was looked at, nothing is thrown, and what is read from
- * one is bounded by `PACKET_RECORDS_MAX` and `PACKET_NODES_MAX`.
+ * Packets are untrusted. Every field is validated, parsing never throws, and `PACKET_RECORDS_MAX` and
+ * `PACKET_NODES_MAX` bound the work per packet.
  *
  * Sources: RFC 6762 (multicast DNS), RFC 6763 (DNS-based service discovery).
  */
@@ -18,41 +18,44 @@ import { isIPv4 } from 'node:net';
 import { isAnnouncable, urlOf } from './addresses.ts';
 import { ANNOUNCED_NAME_CHARS_MAX, type Announcement, type Sighting } from './contract.ts';
 
-/** Without underscore, as bonjour-service takes it. */
+/** Without the underscore, as bonjour-service expects. */
 export const SERVICE_TYPE = 'hearsay';
 export const SERVICE_NAME = `_${SERVICE_TYPE}._tcp.local`;
 
-/** Records of a packet that are looked at. An announcement has 5 and one for each address; 9 kB, the largest packet, hold some hundreds. */
+/**
+ * The most records read per packet. An announcement has 5, plus one per address. The largest packet (9 kB) can hold
+ * hundreds.
+ */
 const PACKET_RECORDS_MAX = 256;
 
-/** Nodes of a packet. Each announces itself in a packet of its own; only reflectors put several into one. */
+/** The most nodes read per packet. Each node sends its own packet, and only mDNS reflectors combine several. */
 const PACKET_NODES_MAX = 16;
 
-/** Addresses of a node that are passed on. */
+/** The most addresses reported per node. */
 const SIGHTING_URLS_MAX = 8;
 
-/** A string of a TXT record has at most 255 bytes, `m=` included. */
+/** A TXT string has at most 255 bytes, including `m=`. */
 const NAME_BYTES_MAX = 200;
 
 export interface Heard {
   readonly sightings: readonly Sighting[];
-  /** Nodes that said goodbye. */
+  /** Nodes that sent a goodbye. */
   readonly goodbyes: readonly string[];
-  /** Announcements of our service that make no sense. */
+  /** The number of hearsay announcements that were malformed or over the limit. */
   readonly refused: number;
 }
 
-/** For the TXT record. */
+/** Returns the fields of the TXT record. */
 export function textOf({ tag, node, version, name, isTls }: Announcement): Record<string, string> {
   return { c: tag, n: node, v: `${version}`, m: cutOff(name), ...(isTls === true && { t: '1' }) };
 }
 
-/** The host that the announcement's addresses belong to. */
+/** Returns the host name for a node's address records. */
 export const hostOf = (node: string): string => `hearsay-${node}.local`;
 
 /**
- * What a response tells of nodes. `packet`: as `dns-packet` decodes it; `from`: the address it came from, which is tried
- * before those that are in it.
+ * Extracts announcements and goodbyes from a response decoded by `dns-packet`. `from` is the sender's address, which is
+ * tried before the announced ones.
  */
 export function readPacket(packet: unknown, from: string): Heard {
   const records = recordsOf(packet);
@@ -92,7 +95,7 @@ function isRecord(value: unknown): value is DnsRecord {
   return typeof type === 'string' && typeof name === 'string' && typeof ttl === 'number';
 }
 
-/** Names of DNS have no case. */
+/** DNS names are case-insensitive. */
 const isSame = (one: string, other: string): boolean => one.toLowerCase() === other.toLowerCase();
 
 function nodeOf(instance: string): string | undefined {
@@ -112,7 +115,7 @@ function sightingOf(node: string, instance: string, records: readonly DnsRecord[
     .filter(({ type, ttl, name: host }) => (type === 'A' || type === 'AAAA') && ttl > 0 && isSame(host, target))
     .map(({ data }) => data)
     .filter((data) => typeof data === 'string' && isAnnouncable(data)) as string[];
-  // The packet has come from there: nothing is likelier to work. Loopback, too, when it did.
+  // The sender's address is the most likely to work, even if it is loopback.
   if (isIPv4(from)) addresses.unshift(from);
   const urls = [...new Set(addresses)].slice(0, SIGHTING_URLS_MAX).map((address) => urlOf(address, port, t === '1'));
   return { node, name: printable(name ?? ''), tag, version: Number(v), urls };
@@ -121,7 +124,7 @@ function sightingOf(node: string, instance: string, records: readonly DnsRecord[
 const isPort = (value: unknown): value is number =>
   typeof value === 'number' && Number.isInteger(value) && value > 0 && value < 65_536;
 
-/** The strings `key=value` of a TXT record, of which the first of a key counts. */
+/** Parses the `key=value` strings of a TXT record. The first occurrence of a key wins. */
 function textsOf(data: unknown): { readonly [key in 'c' | 'n' | 'v' | 'm' | 't']?: string } {
   const texts = new Map<string, string>();
   for (const item of Array.isArray(data) ? (data as unknown[]).slice(0, PACKET_RECORDS_MAX) : [data]) {
@@ -132,13 +135,13 @@ function textsOf(data: unknown): { readonly [key in 'c' | 'n' | 'v' | 'm' | 't']
   return Object.fromEntries(texts);
 }
 
-/** It is shown on terminals: no control characters, no characters that turn the direction of what follows. */
+/** Names are shown in terminals, so this strips control characters and bidirectional overrides. */
 function printable(name: string): string {
   const characters = Array.from(name.replace(/[\p{C}\u2028\u2029]/gu, ''));
   return characters.slice(0, ANNOUNCED_NAME_CHARS_MAX).join('');
 }
 
-/** As many whole characters as fit. */
+/** Truncates the name to the whole characters that fit. */
 function cutOff(name: string): string {
   const bytes = Buffer.from(name);
   return bytes.length <= NAME_BYTES_MAX ? name : bytes.toString('utf8', 0, NAME_BYTES_MAX).replace(/\uFFFD+$/, '');

@@ -1,20 +1,20 @@
 /**
- * This machine has woken up, or has other addresses than before: connections may be dead without a word, and peers may be within
- * reach that were not. Nobody tells, so it is looked at.
+ * Detects that this machine has woken from sleep or changed its addresses. Connections may then be dead, and other
+ * peers may have become reachable. There is no notification for either event, so this file polls.
  *
- * A look that comes far too late by the wall clock comes after a sleep: monotonic clocks, and timers with them, may stand still in
- * it. A wall clock that is set forward looks the same, and costs a look around for nothing.
+ * A poll that is far too late by the wall clock indicates sleep, during which monotonic clocks and timers may stop.
+ * Setting the wall clock forward looks the same and only causes an unnecessary search for peers.
  */
 import { networkInterfaces } from 'node:os';
 import { idleTimers, type Timers } from '../system/timers.ts';
 import { fingerprintOf, type Interfaces } from './addresses.ts';
 
-/** Between two looks. Longer: a cable that is plugged in, or a lid that is opened, is noticed later. A look takes some 50 µs. */
+/** The polling interval. A longer one delays noticing a new network or a wake-up. A poll takes about 50 µs. */
 export const LOOK_MS = 5_000;
 
 export interface MachineOptions {
   readonly changed: () => void;
-  /** Default: those of this machine. May throw, as where programs may not look: then they never change. */
+  /** Default: this machine's interfaces. If it throws, as in some sandboxes, the addresses count as unchanged. */
   readonly interfaces?: (() => Interfaces) | undefined;
   /** Default `Date.now`. */
   readonly wallMs?: (() => number) | undefined;
@@ -22,12 +22,12 @@ export interface MachineOptions {
 }
 
 export interface Machine {
-  /** Looks now: somebody else has noticed a change. */
+  /** Polls now, because other code has noticed a change. */
   look(): void;
   stop(): void;
 }
 
-/** Looks from now on, until it is told to stop. */
+/** Polls until `stop` is called. */
 export function watchMachine(options: MachineOptions): Machine {
   const { changed, interfaces = networkInterfaces, wallMs = Date.now, timers = idleTimers } = options;
   const fingerprint = (): string => {

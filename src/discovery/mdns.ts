@@ -1,17 +1,17 @@
 /**
- * Discovery on a LAN by multicast DNS: one socket for each IPv4 address of this machine, since a packet leaves by one
- * interface only. Without any address but loopback it is that one, for several nodes on one machine.
+ * LAN discovery by multicast DNS. It opens one socket per IPv4 address, because a packet leaves through only one
+ * interface. If the machine has only loopback, it uses that, so that nodes on one machine find each other.
  *
- * Interfaces come and go (Wi-Fi, a cable, a VPN), and nobody tells: they are looked at every `POLL_MS`. When they have
- * changed, all sockets are opened anew, so that the addresses announced are those of now, and everybody is asked again.
- * No goodbye is said in between: it would make others believe that this node is gone.
+ * Interfaces come and go without notification (Wi-Fi, a cable, a VPN), so they are polled every `POLL_MS`. After a
+ * change, all sockets are reopened to announce the current addresses and to query again. No goodbye is sent then,
+ * because other nodes would conclude that this one is gone.
  *
- * Nodes announce themselves when they start; besides, everybody is asked, first after 1, 3, 9 … seconds and then every
- * minute, since packets are lost and some networks let answers through and no announcements.
+ * A node announces itself when it starts. It also queries after 1, 3, 9 … seconds and then every minute, because
+ * packets get lost and some networks pass responses but not announcements.
  *
- * Left out: IPv6 multicast, so that networks with IPv6 only need `--join`. It takes a socket for each interface *and* its
- * zone, and most of what it would find has link-local addresses only, which no URL can name (addresses.ts). IPv6 addresses
- * that nodes announce over IPv4 are used.
+ * IPv6 multicast is not supported, so IPv6-only networks need `--join`. It would need a socket per interface *and*
+ * zone, and would mostly find link-local addresses, which a URL cannot express (addresses.ts). IPv6 addresses announced
+ * over IPv4 are used.
  */
 import { networkInterfaces } from 'node:os';
 import { HearsayError } from '../../crdts/error.ts';
@@ -22,33 +22,35 @@ import { readPacket } from './dns-sd.ts';
 import { type OpenResponder, openResponder, type Responder } from './responder.ts';
 import { Sightings } from './sightings.ts';
 
-/** That of multicast DNS. */
+/** The standard port of multicast DNS. */
 export const MDNS_PORT = 5353;
 
-/** How often interfaces are looked at: a cable that is plugged in is noticed this much later. Reading them takes some 50 µs. */
+/** The interval for polling interfaces, and so the delay in noticing a new one. A poll takes about 50 µs. */
 export const POLL_MS = 5_000;
 
-/** The last pause between two questions. Shorter: more packets on the network; longer: a node that was missed is found later. */
+/**
+ * The longest interval between queries. A shorter one sends more packets, and a longer one finds missed nodes later.
+ */
 export const ASK_MAX_MS = 60_000;
 const ASK_MIN_MS = 1_000;
 const ASK_FACTOR = 3;
 
-/** A socket that failed is opened again after this: whoever had the port may be gone. */
+/** The delay before a failed socket is reopened. The program that held the port may have exited by then. */
 export const RETRY_MS = 60_000;
 
-/** Sockets. A machine with more addresses has them on bridges between containers. */
+/** The most sockets. Any further addresses usually belong to container bridges. */
 const RESPONDERS_MAX = 16;
 
-/** How long a goodbye may take. */
+/** The timeout for sending a goodbye. */
 const GOODBYE_MS = 500;
 
 export interface MdnsOptions extends DiscoveryOptions {
-  /** Default `MDNS_PORT`; tests take another. */
+  /** Default: `MDNS_PORT`. Tests use another port. */
   readonly port?: number | undefined;
-  /** The interfaces of now; default: those of this machine. May throw: then there are none. */
+  /** Returns the current interfaces. Default: this machine's. An exception counts as no interfaces. */
   readonly interfaces?: (() => Interfaces) | undefined;
   readonly timers?: Timers | undefined;
-  /** Opens a socket; default: a real one. */
+  /** Opens a socket. Tests can replace it. */
   readonly open?: OpenResponder | undefined;
 }
 
@@ -56,13 +58,13 @@ interface Voice {
   readonly address: string;
   readonly responder: Responder;
   error: Error | null;
-  /** What the socket before it failed with, until this one has sent something. */
+  /** The error of the previous socket at this address. It is kept until this socket has sent something. */
   doubt: Error | null;
-  /** When to try again, once it has failed. */
+  /** When to retry after a failure. */
   retryMs: number;
 }
 
-/** Listens from now on. Never throws: what does not work is in `status` and told to `warned`. */
+/** Starts discovery. Never throws: problems appear in `status` and are passed to `warned`. */
 export function openMdns(options: MdnsOptions): Discovery {
   return new Mdns(options);
 }
@@ -111,7 +113,7 @@ class Mdns implements Discovery {
     if (this.#stopped !== undefined) return;
     const before = this.#announcement;
     this.#announcement = announcement;
-    // Under the same id there is nothing to say goodbye to: what was announced is replaced.
+    // An announcement with the same node id replaces the old one, so no goodbye is needed.
     const isGoodbye = before !== null && before.node !== announcement?.node;
     for (const { responder } of this.#voices) {
       if (isGoodbye) responder.stop(() => {});
@@ -130,12 +132,12 @@ class Mdns implements Discovery {
     try {
       return (this.#options.interfaces ?? networkInterfaces)();
     } catch {
-      // Some systems do not let programs look. Loopback is always there, and the default route may be.
+      // Some systems forbid listing interfaces. Loopback always exists, and a default route may too.
       return {};
     }
   }
 
-  /** Opens a socket at each address of now; those before are closed already. */
+  /** Opens a socket for each current address. The previous sockets must already be closed. */
   #openAll(interfaces: Interfaces): void {
     this.#voices = addressesOf(interfaces).map((address) => this.#openAt(address));
     this.#askAnew();
@@ -166,7 +168,7 @@ class Mdns implements Discovery {
     this.#judge();
   }
 
-  /** Warns when something has failed for a reason that was not told before, and when all is well again. */
+  /** Calls `warned` when the set of failures changes, including when all sockets have recovered. */
   #judge(): void {
     const failed = this.#voices.filter((voice) => problemOf(voice) !== null);
     const warning = failed.length === 0 ? null : failed.map(reasonOf).join('; ');
@@ -174,8 +176,8 @@ class Mdns implements Discovery {
     this.#warning = warning;
     const { warned } = this.#options.events;
     if (warning === null) return warned(null);
-    const how = 'name the addresses of other nodes with --join';
-    const text = `nodes on the network are not found, or only some of them (${warning}): ${how}`;
+    const how = 'Give the addresses of other nodes with --join.';
+    const text = `LAN discovery may miss some or all nodes (${warning}). ${how}`;
     warned(new HearsayError('DiscoveryUnavailable', text, { addresses: failed.map(({ address }) => address) }));
   }
 
@@ -216,7 +218,7 @@ class Mdns implements Discovery {
     this.#timers.clearTimeout(this.#askTimer);
     for (const { responder, error } of this.#voices) if (error === null) responder.ask();
     this.#askTimer = this.#timers.setTimeout(() => {
-      // A socket that works has sent its question by now.
+      // A working socket has sent its query by now.
       for (const voice of this.#voices) voice.doubt = null;
       this.#judge();
       this.#ask();
@@ -224,7 +226,7 @@ class Mdns implements Discovery {
     this.#askPauseMs = Math.min(ASK_MAX_MS, this.#askPauseMs * ASK_FACTOR);
   }
 
-  // ---------------------------------------------------------------- hearing
+  // ---------------------------------------------------------------- receiving
 
   #heard(packet: unknown, from: string): void {
     if (this.#stopped !== undefined) return;
@@ -235,7 +237,7 @@ class Mdns implements Discovery {
   }
 
   #sighted(sighting: Sighting): void {
-    // Each socket hears this node too.
+    // Each socket also receives this node's own announcements.
     if (sighting.node === this.#announcement?.node) return;
     const tag = this.#tag;
     const livenessState = this.#sightings.hear(sighting, tag, this.#timers.now());
@@ -284,11 +286,11 @@ function reasonOf(voice: Voice): string {
 }
 
 const REASONS: Readonly<Record<string, string>> = {
-  EADDRINUSE: `port ${MDNS_PORT} is taken by a program that does not share it`,
-  EACCES: `this user may not use port ${MDNS_PORT}, or not send to everybody`,
-  EPERM: 'a firewall or sandbox forbids sending to everybody',
-  ENETUNREACH: 'there is no way to the network for packets to everybody',
-  EHOSTUNREACH: 'there is no way to the network for packets to everybody',
-  EADDRNOTAVAIL: 'the address is not there any more',
-  ENODEV: 'the interface takes no packets to everybody',
+  EADDRINUSE: `another program has exclusive use of port ${MDNS_PORT}`,
+  EACCES: `this user may not use port ${MDNS_PORT} or send multicast`,
+  EPERM: 'a firewall or sandbox blocks multicast',
+  ENETUNREACH: 'there is no route for multicast',
+  EHOSTUNREACH: 'there is no route for multicast',
+  EADDRNOTAVAIL: 'the address no longer exists',
+  ENODEV: 'the interface does not support multicast',
 };

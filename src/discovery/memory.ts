@@ -1,13 +1,13 @@
-/** A LAN inside this process: for tests, and for trying things out without a network. What is told arrives later. */
+/** An in-process LAN, for tests and for experiments without a network. Announcements are delivered asynchronously. */
 import type { Announcement, Discovery, DiscoveryOptions, DiscoveryStatus, Sighting } from './contract.ts';
 import { Sightings } from './sightings.ts';
 
 export interface MemoryLan {
-  /** A node's ear and voice on this LAN, at `host`. */
+  /** Opens discovery for a node with the address `host`. */
   open(host: string, options: DiscoveryOptions): Discovery;
 }
 
-/** A new LAN with nobody on it. */
+/** Creates an empty LAN. */
 export function memoryLan(): MemoryLan {
   const nodes = new Set<MemoryDiscovery>();
   return {
@@ -61,7 +61,7 @@ class MemoryDiscovery implements Discovery {
     if (!this.#isStopped) for (const other of this.#lan) other.tell(this);
   }
 
-  /** Tells another who this is. */
+  /** Sends this node's announcement to another node. */
   tell(other: MemoryDiscovery): void {
     const { node, name, tag, version, port, isTls = false } = this.#announcement ?? {};
     if (other === this || node === undefined || name === undefined || tag === undefined || version === undefined)

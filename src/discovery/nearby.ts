@@ -1,30 +1,31 @@
 /**
- * Who is on the LAN, asked by somebody who belongs to no cluster yet: a node that is started without a key would like to
- * know whether there is a cluster that it was meant to join, before it makes one of its own.
+ * Lists the nodes on the LAN for a node that has no cluster yet. Before a node without a key creates a cluster, it
+ * checks for an existing one that it may have been meant to join.
  *
- * Nothing is announced meanwhile. What is heard proves nothing, and not to hear anybody proves nothing either.
+ * It announces nothing. The result is only a hint: announcements can be forged, and silence does not prove that there
+ * are no nodes.
  */
 import type { Sighting } from './contract.ts';
 
 export interface NearbyOptions {
-  /** UDP port; default: that of multicast DNS. */
+  /** The UDP port. Default: that of multicast DNS. */
   readonly port?: number | undefined;
-  /** ms to listen. The question goes out after one second; answers may take another half. Default 2,500. */
+  /** How long to listen, in ms. A query goes out after 1 s, and responses can take 0.5 s more. Default: 2,500. */
   readonly listenMs?: number | undefined;
 }
 
 export interface Nearby {
-  /** One for each node, those of one cluster with one tag. */
+  /** One entry per node. Nodes of one cluster share a tag. */
   readonly nodes: readonly Sighting[];
-  /** What does not work, when something does not. */
+  /** The discovery problem, or null if there was none. */
   readonly warning: string | null;
 }
 
 const LISTEN_MS = 2_500;
 
-/** Listens for a while. Never rejects. */
+/** Listens for `listenMs`. Never rejects. */
 export async function nearby({ port, listenMs = LISTEN_MS }: NearbyOptions = {}): Promise<Nearby> {
-  // Loaded when it is wanted: most who open a store need no multicast.
+  // Loaded on demand, because most programs that open a store do not need multicast.
   const { openMdns } = await import('./mdns.ts');
   const discovery = openMdns({
     port,

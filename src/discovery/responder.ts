@@ -1,44 +1,45 @@
 /**
- * One socket for multicast DNS, at one address of this machine: says what `bonjour-service` says, hears what its socket
- * (`multicast-dns`) hears.
+ * One multicast DNS socket on one local address. It announces through `bonjour-service` and receives through that
+ * package's socket (`multicast-dns`).
  *
- * The browser of bonjour-service is not used: it keeps every node that was ever announced, without a limit, does not see
- * that a node's addresses have changed, and does not tell that it was heard again. So packets are read here (dns-sd.ts),
- * and for that its socket is reached for, which the types call private; the version is pinned for that reason.
+ * The browser of bonjour-service is not used. It keeps every node ever announced, ignores address changes, and does not
+ * report repeated announcements. dns-sd.ts parses the packets instead. That needs access to the package's private
+ * socket, so its version is pinned.
  *
- * Further traps, each of which ends a process or makes it deaf:
- * - the socket's `error` event (port 5353 in use, no permission) has no listener, and so would be thrown;
- * - with `interface` alone the socket is bound to that address, and Linux then delivers no multicast to it;
- * - a name that is taken is printed to the console: names here contain the node id, so there is nothing to probe for.
+ * Other pitfalls:
+ * - The socket's `error` event (port 5353 in use, no permission) has no listener by default and would crash the
+ *   process.
+ * - With `interface` alone, the socket binds to that address, and Linux then delivers no multicast to it.
+ * - A name conflict is printed to the console. Names here contain the node id, so probing is turned off.
  */
 import BonjourService from 'bonjour-service';
 import type { Announcement } from './contract.ts';
 import { hostOf, SERVICE_NAME, SERVICE_TYPE, textOf } from './dns-sd.ts';
 
 export interface ResponderEvents {
-  /** A response, as `dns-packet` decodes it, and where it came from. */
+  /** Called with a response decoded by `dns-packet`, and the sender's address. */
   readonly heard: (packet: unknown, from: string) => void;
-  /** A packet that is no DNS. */
+  /** Called for a packet that is not valid DNS. */
   readonly garbage: () => void;
-  /** It does not work, and will not by itself. */
+  /** Called when the socket has failed and will not recover by itself. */
   readonly failed: (error: Error) => void;
 }
 
 export interface Responder {
-  /** Announces from now on. Once. */
+  /** Starts announcing. Call it at most once. */
   announce(announcement: Announcement): void;
-  /** Asks everybody to announce themselves. */
+  /** Sends a query for other nodes. */
   ask(): void;
-  /** Says goodbye, if it has announced, and closes the socket. Calls back, once, later. */
+  /** Sends a goodbye if it has announced, and closes the socket. Calls `done` once, asynchronously. */
   stop(done: () => void): void;
-  /** Closes the socket without a word: what was announced is still true. */
+  /** Closes the socket without a goodbye, because the announcement is still valid. */
   drop(): void;
 }
 
-/** Opens a socket at `address`, IPv4. `port`: 5353, but for tests. Never throws. */
+/** Opens a socket on an IPv4 `address`. `port` is 5353 except in tests. Never throws. */
 export type OpenResponder = (address: string, port: number, events: ResponderEvents) => Responder;
 
-/** What is used of the socket. */
+/** The part of the socket that is used here. */
 interface Socket {
   on(name: 'error' | 'warning', listener: (error: Error & { code?: string }) => void): void;
   on(name: 'response', listener: (packet: unknown, from: { readonly address: string }) => void): void;
@@ -47,7 +48,7 @@ interface Socket {
 
 export const openResponder: OpenResponder = (address, port, events) => {
   let isOver = false;
-  // Later: whoever is told closes the socket, and it is in the middle of something when it reports an error.
+  // Defer the callback. It closes the socket, which is still in the middle of an operation when it reports an error.
   const fail = (error: unknown): void => {
     setImmediate(() => {
       if (!isOver) events.failed(error as Error);
@@ -63,7 +64,7 @@ export const openResponder: OpenResponder = (address, port, events) => {
   }
   const socket = (bonjour as unknown as { readonly server: { readonly mdns: Socket } }).server.mdns;
   socket.on('error', fail);
-  // What the operating system refuses has a code of its own; anything else is a packet that could not be read.
+  // System errors have an errno code. Any other warning is about a packet that could not be parsed.
   socket.on('warning', (error) => (/^E[A-Z]+$/.test(error.code ?? '') ? fail(error) : events.garbage()));
   socket.on('response', (packet, { address: from }) => {
     if (!isOver) events.heard(packet, from);
@@ -81,7 +82,7 @@ export const openResponder: OpenResponder = (address, port, events) => {
     try {
       bonjour.destroy(done);
     } catch {
-      // It was never open.
+      // The socket never opened.
       done?.();
     }
   };
@@ -104,7 +105,7 @@ export const openResponder: OpenResponder = (address, port, events) => {
     },
     stop(done) {
       if (isOver) return void setImmediate(done);
-      // From here on it fails unheard: nobody can do anything about it.
+      // Ignore errors from here on, because nothing can be done about them.
       isOver = true;
       try {
         bonjour.unpublishAll(() => close(done));

@@ -1,35 +1,35 @@
 /**
- * Looks for whoever is missing, again and again: on ways where one has to ask to hear, as in hyperswarm's table and on the LAN.
- * (Addresses that are known are dialled by the mesh, which has pauses of its own.)
+ * Repeatedly searches for missing peers through mechanisms that need a query: hyperswarm's DHT and LAN discovery. The
+ * mesh dials known addresses with its own backoff.
  *
- * One look is not enough. Of two nodes that start together each may look before the other has announced itself; then neither
- * knows of the other until somebody looks again. The same after both were away.
+ * One search is not enough. If two nodes start or come back together, each may search before the other has announced
+ * itself. They then stay unaware of each other until one searches again.
  *
- *     somebody is missing:       look, after 1 s, 2 s, 4 s … up to `PAUSE_MAX_MS`, each pause shortened by up to a half at random
- *     one more than before:      look within `PAUSE_IDLE_MS`, if all were here, and begin with the short pauses
- *     nobody is:                 do not look
- *     the network is another:    look now (`again`), and begin with the short pauses; not more often than every `PAUSE_NEWS_MS`
+ *     a peer is missing:        search after 1 s, 2 s, 4 s … up to `PAUSE_MAX_MS`; jitter cuts each delay by up to half
+ *     another goes missing:     restart the backoff; if none was missing before, search within `PAUSE_IDLE_MS`
+ *     no peer is missing:       do not search
+ *     the network has changed:  search now (`again`) and restart the backoff, at most once per `PAUSE_NEWS_MS`
  */
 import { processTimers, type Timers } from '../system/timers.ts';
 
 const PAUSE_MIN_MS = 1_000;
 
 /**
- * Longer: two that were both out of reach meet later. Shorter: more packets to a public table for a peer that may be gone for good;
- * a look there is some 50 of them.
+ * The longest delay. A longer one slows the reunion of two nodes that were both unreachable. A shorter one sends more
+ * packets to the public DHT, about 50 per search, for a peer that may never return.
  */
 export const PAUSE_MAX_MS = 2 * 60_000;
 
-/** While all are here. Asking whether they are costs nothing to speak of. */
+/** The interval between checks while no peer is missing. The check is cheap. */
 const PAUSE_IDLE_MS = 5_000;
 
-/** An interface that comes and goes is news each time. */
+/** Rate-limits `again`, because a flapping interface triggers it repeatedly. */
 export const PAUSE_NEWS_MS = 10_000;
 
 export interface SeekerOptions {
-  /** Looks on all these ways. */
+  /** Searches through all mechanisms. */
   readonly look: () => void;
-  /** How many should be connected that are not. */
+  /** Returns the number of peers that should be connected but are not. */
   readonly missingCount: () => number;
   /** 0 <= random() < 1. Default `Math.random`. */
   readonly random?: (() => number) | undefined;
@@ -41,19 +41,19 @@ export class Seeker {
   readonly #timers: Timers;
   #timer: unknown;
   #pauseMs = PAUSE_MIN_MS;
-  /** When it was last asked; whoever begins has met nobody. */
+  /** The count at the last check. It starts at 1, because a new node has not met any peer. */
   #missingCount = 1;
   #newsMs = Number.NEGATIVE_INFINITY;
   #isStopped = false;
 
-  /** Begins with a pause: whoever has just begun to use a way has looked there. */
+  /** Starts with a delay, because each mechanism already searches once when it starts. */
   constructor(options: SeekerOptions) {
     this.#options = options;
     this.#timers = options.timers ?? processTimers;
     this.#wait();
   }
 
-  /** Something has changed: a peer was lost, this machine has woken up or is in another network. */
+  /** Call this when a peer is lost, or when this machine wakes up or changes networks. */
   again(): void {
     const nowMs = this.#timers.now();
     if (this.#isStopped || nowMs - this.#newsMs < PAUSE_NEWS_MS) return;

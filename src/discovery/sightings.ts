@@ -1,21 +1,21 @@
 /**
- * The nodes that were heard, and when: what is worth reporting, and when a node counts as gone.
+ * The table of discovered nodes. It decides which announcements to report and when a node has expired.
  *
- * Anybody on the network can announce any number of nodes, so the table has a limit. When it is full, nodes of other
- * clusters make room for ours, those not heard for longest first; for another cluster's there is none.
+ * Anyone on the network can announce any number of nodes, so the table is bounded. When it is full, a node of this
+ * cluster evicts the least recently heard node of another cluster. New nodes of other clusters are rejected.
  */
 import type { Sighting } from './contract.ts';
 
-/** Nodes to remember, about a kilobyte each. Members of larger clusters find each other through the member list. */
+/** The most nodes kept, at about 1 kB each. Members of larger clusters find each other through the membership table. */
 export const SIGHTINGS_MAX = 256;
 
 /**
- * A node that was not heard for so long is gone. Nodes are asked every minute (mdns.ts), so four questions or answers in a
- * row were lost by then. Longer: addresses of nodes that are gone are dialled for longer.
+ * A node expires after this much silence. Queries go out every minute (mdns.ts), so four in a row have then gone
+ * unanswered. With a longer time, dead addresses are dialled for longer.
  */
 export const SIGHTING_LASTS_MS = 5 * 60_000;
 
-/** A node that says the same again is not reported more often than this. */
+/** An unchanged announcement is reported at most once in this interval. */
 export const SEEN_AGAIN_MS = 1_000;
 
 interface Row {
@@ -25,14 +25,17 @@ interface Row {
 }
 
 export class Sightings {
-  /** Those heard last come last. */
+  /** Ordered from least to most recently heard. */
   readonly #rows = new Map<string, Row>();
 
   *[Symbol.iterator](): Generator<Sighting> {
     for (const { sighting } of this.#rows.values()) yield sighting;
   }
 
-  /** Notes that a node was heard. `report`: it is to be told; `refuse`: there is no room for it. `tag`: this node's. */
+  /**
+   * Records a sighting. Returns `report` if it should be reported, or `refuse` if the table is full. `tag` is this
+   * node's.
+   */
   hear(sighting: Sighting, tag: string | null, nowMs: number): 'report' | 'pass' | 'refuse' {
     const before = this.#rows.get(sighting.node);
     if (before === undefined && this.#rows.size >= SIGHTINGS_MAX && !this.#makeRoom(sighting, tag)) return 'refuse';
@@ -51,12 +54,12 @@ export class Sightings {
     return false;
   }
 
-  /** The node has said goodbye. Returns whether it was known. */
+  /** Removes a node that sent a goodbye. Returns true if it was known. */
   goodbye(node: string): boolean {
     return this.#rows.delete(node);
   }
 
-  /** Forgets those not heard for long, and returns them. */
+  /** Removes expired nodes and returns their ids. */
   expire(nowMs: number): string[] {
     const gone: string[] = [];
     for (const [node, { heardMs }] of this.#rows) if (nowMs - heardMs >= SIGHTING_LASTS_MS) gone.push(node);
