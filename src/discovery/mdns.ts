@@ -240,9 +240,9 @@ class Mdns implements Discovery {
     // Each socket also receives this node's own announcements.
     if (sighting.node === this.#announcement?.node) return;
     const tag = this.#tag;
-    const livenessState = this.#sightings.hear(sighting, tag, this.#timers.now());
-    if (livenessState === 'refuse') this.#refused++;
-    if (livenessState === 'report') this.#options.events.seen(sighting, sighting.tag === tag);
+    const decision = this.#sightings.hear(sighting, tag, this.#timers.now());
+    if (decision === 'refuse') this.#refused++;
+    if (decision === 'report') this.#options.events.seen(sighting, sighting.tag === tag);
   }
 
   stop(): Promise<void> {

@@ -73,9 +73,9 @@ class MemoryDiscovery implements Discovery {
   #hear(sighting: Sighting): void {
     if (this.#isStopped) return;
     const tag = this.#tag;
-    const livenessState = this.#sightings.hear(sighting, tag, performance.now());
-    if (livenessState === 'refuse') this.#refused++;
-    if (livenessState === 'report') this.#options.events.seen(sighting, sighting.tag === tag);
+    const decision = this.#sightings.hear(sighting, tag, performance.now());
+    if (decision === 'refuse') this.#refused++;
+    if (decision === 'report') this.#options.events.seen(sighting, sighting.tag === tag);
   }
 
   #goodbye(node: string): void {

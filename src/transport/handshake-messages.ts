@@ -32,7 +32,7 @@ export const MEMBER = 0;
 export const LEAF = 1;
 
 /** The listener's decision on a valid proof. Its index in this list is sent on the wire. */
-export const LIVENESS_STATES = ['Welcome', 'TokenExpired', 'TokenRevoked', 'InvalidToken'] as const;
+export const OUTCOMES = ['Welcome', 'TokenExpired', 'TokenRevoked', 'InvalidToken'] as const;
 
 /** The hint for a cluster that has no id yet. */
 export const NO_HINT = new Uint8Array(HINT_BYTES);

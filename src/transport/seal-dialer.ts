@@ -26,7 +26,7 @@ import {
   NODE_BYTES,
   NONCE_BYTES,
   PROOF,
-  LIVENESS_STATES,
+  OUTCOMES,
   VERSION_MAX,
   VERSION_MIN,
   versionOf,
@@ -78,8 +78,8 @@ export function sealAsDialer(
       if (!isPart(answer, ANSWER) || answer.length !== ANSWER_BYTES) return handshake.refuse('Malformed');
       const read = initiator.read(answer.subarray(HEAD_BYTES));
       if (read === undefined) return handshake.refuse('WrongKey');
-      const livenessState = LIVENESS_STATES[read.payload[NODE_BYTES] as number] ?? 'Refused';
-      if (livenessState !== 'Welcome') return handshake.refuse(livenessState, 'Refused');
+      const outcome = OUTCOMES[read.payload[NODE_BYTES] as number] ?? 'Refused';
+      if (outcome !== 'Welcome') return handshake.refuse(outcome, 'Refused');
       handshake.send(read.keys.sealer.seal([]));
       const node = Uint8Array.from(read.payload.subarray(0, NODE_BYTES));
       handshake.finish();

@@ -33,7 +33,7 @@ import {
   PROOF,
   PROOF_OPEN_BYTES,
   PROOF_SEALED_BYTES,
-  LIVENESS_STATES,
+  OUTCOMES,
   VERSION_MAX,
   VERSION_MIN,
   versionOf,
@@ -129,8 +129,8 @@ export class SealListener {
     // From here on, the peer is known to hold the secret, and its proof is not a replay.
     const node = Uint8Array.from(payload);
     const proven = isLeaf ? this.#judge(claimBytes, node) : ({ kind: 'member', node } as const);
-    const livenessState = typeof proven === 'string' ? proven : 'Welcome';
-    const answer = responder.write(concat([self().node, Uint8Array.of(LIVENESS_STATES.indexOf(livenessState))]));
+    const outcome = typeof proven === 'string' ? proven : 'Welcome';
+    const answer = responder.write(concat([self().node, Uint8Array.of(OUTCOMES.indexOf(outcome))]));
     if (answer === undefined) return handshake.refuse('Malformed');
     handshake.send(concat([MAGIC, Uint8Array.of(ANSWER), answer.message]));
     if (typeof proven === 'string') return handshake.refuse(proven, 'Refused');
@@ -144,7 +144,7 @@ export class SealListener {
   }
 
   /** Checks the claims of a token whose secret has been proven. */
-  #judge(claimBytes: Uint8Array, node: Uint8Array): Proven | Exclude<(typeof LIVENESS_STATES)[number], 'Welcome'> {
+  #judge(claimBytes: Uint8Array, node: Uint8Array): Proven | Exclude<(typeof OUTCOMES)[number], 'Welcome'> {
     const { isRevoked, nowMs } = this.#options;
     try {
       const claims = decodeClaims(claimBytes);
