@@ -138,13 +138,18 @@ export function put(place: Place<Writes>, type: AskedType, body: Body): Writes {
   const ttl = ttlOf(body);
   if (type === 'register') return place.register().set(fromJson(body['value']), ttl);
   if (type !== 'flag' && type !== 'flag-disable-wins') {
-    const op = type === 'list' ? 'insert' : 'add';
-    throw invalidRequest(`a ${type} is not replaced as a whole: POST an operation, such as {"op": "${op}", …}`);
+    throw invalidRequest(`A ${type} cannot be replaced as a whole. ${adviceForPut(type)}`);
   }
   if (typeof body['value'] !== 'boolean') throw invalidRequest('The value of a flag must be true or false.');
   if (!body['value'] && ttl.ttlMs !== undefined)
     throw invalidRequest("'ttlMs' is allowed only when turning a flag on.");
   return body['value'] ? place.flag(bias(type)).enable(ttl) : place.flag(bias(type)).disable();
+}
+
+function adviceForPut(type: AskedType): string {
+  if (type === 'map') return 'PUT each field separately: replace type=map with field=NAME in the URL.';
+  if (type === 'counter') return 'POST an operation, such as {"op": "add", "amount": 1}.';
+  return `POST an operation, such as {"op": "${type === 'list' ? 'insert' : 'add'}", "value": …}.`;
 }
 
 /** POST: applies an operation to a counter, set or list. A list can also be addressed as `type=map`. */
