@@ -133,7 +133,7 @@ function valueOf(name: string, text: string, { type }: Schema): unknown {
 /** Throws `InvalidRequest`. JSON parameters are parsed later, by the route. */
 function checkParameter({ schema, isJson }: Parameter, value: unknown, where: string): void {
   const mismatch = isJson === true ? undefined : mismatchOf(schema, value, where);
-  if (mismatch !== undefined) throw invalidRequest(mismatch);
+  if (mismatch !== undefined) throw invalidRequest(`Invalid request: ${mismatch}.`);
 }
 
 /** Throws `InvalidRequest`. */
@@ -147,7 +147,7 @@ export function checkHeaders(headers: Readonly<Record<string, unknown>>, known: 
 /** Throws `InvalidRequest` if the body does not match the schema. */
 export function checkBody(body: Readonly<Record<string, unknown>>, schema: Schema): void {
   const mismatch = mismatchOf(schema, body, 'the body');
-  if (mismatch !== undefined) throw invalidRequest(mismatch);
+  if (mismatch !== undefined) throw invalidRequest(`Invalid request: ${mismatch}.`);
 }
 
 /** The memory limit for all bodies being received. */
@@ -213,7 +213,7 @@ export class BodyReader {
 const tooLarge = (bytesMax: number): HearsayError =>
   overLimit(
     'BodyTooLarge',
-    'The body size in bytes',
+    'Body size in bytes',
     bytesMax,
     bytesMax < BODY_BYTES_MAX ? 'this route accepts only small bodies' : 'a value can be at most 1 MiB',
   );
