@@ -1,6 +1,6 @@
 import type { Span } from './spans.ts';
 
-/** Follows a batch that a span waits for: a part of it is the commit, and with the last of what it waits for it ends. */
+/** The span of a batch. The commit is a child span. The span ends when the commit and all added waits have finished. */
 export class BatchSpan {
   readonly span: Span;
   #commit: Span | undefined;
@@ -11,18 +11,18 @@ export class BatchSpan {
     this.span = span;
   }
 
-  /** The batch was closed, and is on its way to the disk. */
+  /** Call this when the batch is closed and its commit starts. */
   batchClosed(): void {
     this.#commit = this.span.child('hearsay.commit');
   }
 
-  /** It is durable, or never will be. */
+  /** Call this when the batch is durable or has failed. */
   settled(error?: unknown): void {
     this.#commit?.end(error);
     this.#over(error);
   }
 
-  /** Waits for this as well; `child`: the part of it. */
+  /** Keeps the span open until `outcome` settles, and then ends `child`. */
   alsoFor(child: Span, outcome: Promise<unknown>): void {
     this.#openCount++;
     outcome.then(

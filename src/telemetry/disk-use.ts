@@ -1,15 +1,15 @@
-/** How large a store's files are, and how much room is beside them: asked of the file system, not of the store. */
+/** The size of a store's files and the free disk space, as reported by the file system. */
 import { readdir, stat, statfs } from 'node:fs/promises';
 import { join } from 'node:path';
 
 export interface DiskUse {
-  /** Of the files in the directory. */
+  /** The total size of the files in the directory. */
   readonly bytes: number;
-  /** What this user may still write there. */
+  /** The space available to this user. */
   readonly freeBytes: number;
 }
 
-/** null: it cannot be said, as of a directory that is gone. Looks at a few files, not into them. */
+/** Reads only file metadata. Returns null on failure, for example if the directory is gone. */
 export async function diskUse(dir: string): Promise<DiskUse | null> {
   try {
     const [names, { bavail, bsize }] = await Promise.all([readdir(dir), statfs(dir)]);
@@ -20,7 +20,7 @@ export async function diskUse(dir: string): Promise<DiskUse | null> {
   }
 }
 
-/** A file that has just gone has none. */
+/** Returns 0 for a file that was just deleted. */
 async function sizeOf(path: string): Promise<number> {
   try {
     const stats = await stat(path);

@@ -1,14 +1,14 @@
 /**
- * A histogram that costs an addition: durations (seconds) or sizes are counted into buckets where they happen, and read when
- * somebody looks. No labels, no time, no allocation: what is measured on the way of every commit must not slow it down.
+ * A cheap histogram for durations (seconds) or sizes. Recording a value updates a few numbers. It uses no labels,
+ * timestamps or allocation, because it runs on every commit.
  *
- * The bounds are those of Prometheus' histograms: bucket i counts what is `bounds[i]` at most and more than the bound
- * before it; the last counts the rest. They are told cumulatively, as Prometheus wants them.
+ * Buckets follow Prometheus: bucket i counts values above the previous bound and at most `bounds[i]`. The last bucket
+ * counts the rest. Counts are reported cumulatively.
  */
 
 /**
- * 0.1 ms to 10 s in steps of about 2.3. From a commit that a page cache takes to a wait for a member that is far away; finer
- * steps would tell more and cost a line in every scrape each.
+ * 0.1 ms to 10 s in steps of about 2.3×: from a commit to the page cache to a wait for a distant member. Each
+ * additional bucket would add a line to every scrape.
  */
 export const SECONDS_BOUNDS: readonly number[] = [
   0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10,
@@ -20,13 +20,13 @@ export class Histogram {
   #count = 0;
   #sum = 0;
 
-  /** `bounds`: ascending. */
+  /** `bounds` must be ascending. */
   constructor(bounds: readonly number[] = SECONDS_BOUNDS) {
     this.bounds = bounds;
     this.#counts = new Array<number>(bounds.length + 1).fill(0);
   }
 
-  /** `times`: how often it happened, for many that took the same. */
+  /** Records `value` as many times as `times` says. */
   observe(value: number, times = 1): void {
     const { bounds } = this;
     let i = 0;
@@ -44,14 +44,14 @@ export class Histogram {
     return this.#sum;
   }
 
-  /** How many were at most each of the bounds, in their order; beyond the last are `count` less the last. */
+  /** Returns the number of values at or below each bound. The rest of `count` is above the last bound. */
   cumulative(): number[] {
     let below = 0;
     return this.bounds.map((_, i) => (below += this.#counts[i] as number));
   }
 }
 
-/** Histograms by what they are about: as many as there are names, at most `namesMax`; the rest share one. */
+/** Histograms by name. Names beyond the first `namesMax` share one histogram. */
 export class Histograms {
   readonly #byName = new Map<string, Histogram>();
   readonly #namesMax: number;
@@ -74,12 +74,12 @@ export class Histograms {
   }
 }
 
-/** Counts by name: as many as there are names, at most `namesMax`; the rest share one. */
+/** Counters by name. Names beyond the first `namesMax` share one counter. */
 export class Counts {
   readonly #byName = new Map<string, number>();
   readonly #namesMax: number;
 
-  /** `known`: names that are there from the beginning, as 0: of what appears with its first time, no rate is known. */
+  /** The `known` names start at 0, because Prometheus cannot compute a rate for the first sample of a series. */
   constructor(namesMax: number, known: readonly string[] = []) {
     this.#namesMax = namesMax;
     for (const name of known) this.#byName.set(name, 0);
@@ -100,5 +100,5 @@ export class Counts {
   }
 }
 
-/** What there was no room for. */
+/** The shared name for everything beyond the limit. */
 export const OTHERS = 'others';

@@ -1,17 +1,17 @@
-/** What the HTTP API counts: answers by route and status, how long they took. What is open now it is asked for. */
+/** HTTP API metrics: response counts by route and status, and latencies. Gauges are read from the API on demand. */
 import { Counts, Histograms } from './histogram.ts';
 
-/** Routes with their methods: there are fewer, and each costs a histogram. */
+/** Above the number of method and route pairs. Each pair costs a histogram. */
 const ROUTES_MAX = 96;
-/** Of a route some ten statuses at most are possible, and few are met. */
+/** A route has at most about ten statuses, and few of them occur. */
 const ANSWERS_MAX = 512;
 
-/** What a request that fits no route counts for, since clients choose methods and paths; and an answer that was never sent. */
+/** The label for an unmatched route or an unsent response. Client-chosen methods and paths must not become labels. */
 const NONE = 'none';
 
-/** Asked when somebody looks. */
+/** Gauges that are read at each scrape. */
 export interface HttpNow {
-  /** Requests under way, event streams apart. */
+  /** Requests in progress, excluding streams. */
   readonly underWay: () => number;
   readonly streams: () => number;
   readonly bodyBytes: () => number;
@@ -19,19 +19,22 @@ export interface HttpNow {
 }
 
 export class HttpMeter {
-  /** By `method route status`, and `method route`. */
+  /** Keyed by `method route status`. `latencies` is keyed by `method route`. */
   readonly answers = new Counts(ANSWERS_MAX);
-  /** Requests that ended in a bug of ours. */
+  /** Requests that failed with status 500, which indicates a bug. */
   internalErrors = 0;
   readonly latencies = new Histograms(ROUTES_MAX);
   #now: HttpNow | null = null;
 
-  /** The API says how to look into it. */
+  /** The API calls this to supply its gauges. */
   attach(now: HttpNow): void {
     this.#now = now;
   }
 
-  /** `method`, `route`: those of the table, such as `/v1/keys/{key}`; null: none fits. `status` null: the client had gone. */
+  /**
+   * Records a response. `method` and `route` come from the route table, such as `/v1/keys/{key}`, and are null if no
+   * route matched. `status` is null if the client disconnected first.
+   */
   answered(method: string | null, route: string | null, status: number | null, seconds: number): void {
     const name = `${method ?? NONE} ${route ?? NONE}`;
     this.answers.add(`${name} ${status ?? NONE}`);

@@ -1,47 +1,49 @@
 /**
- * What a node counts as it goes: plain numbers, and histograms that cost an addition. metrics.ts says how they are told.
+ * A node's counters and histograms. metrics.ts defines how they are exposed.
  *
- * Everything here grows for as long as the process runs and is never reset: whoever looks twice subtracts. What can be asked
- * of somebody at any time (how many bytes wait, what a peer lacks) is not counted here, it is asked when somebody looks.
+ * They only grow while the process runs and are never reset, so a reader computes differences. Current values, such as
+ * pending bytes or a peer's lag, are not kept here. They are read at each scrape.
  */
 import { Counts, Histogram, Histograms } from './histogram.ts';
 
-/** Error codes of refused writes, kinds of requests with their ends: there are fewer than these, and never more. */
+/** Limits on distinct error codes and request kinds. Fewer than these exist. */
 const CODES_MAX = 32;
 const REQUESTS_MAX = 96;
 
 /** How a wait for other members ended. */
 export type WaitEnd =
   | 'reached'
-  /** Its time was over. */
+  /** The wait timed out. */
   | 'late'
-  /** Nobody waits any more, or the node ended. */
+  /** The caller cancelled the wait, or the node stopped. */
   | 'ended';
 
 export type WaitKind = 'write' | 'read' | 'session';
 
 export class Meter {
-  /** Reads of one path, and of ranges of them, by handles; and writes, the operations of a batch being one. */
+  /** Reads through handles, of one path or a range, and writes. A batch counts as one write. */
   pointReads = 0;
   rangeReads = 0;
   writes = 0;
-  /** Writes that were refused, by error code. */
+  /** Rejected writes, by error code. */
   readonly refusedWrites = new Counts(CODES_MAX, ['Overloaded', 'StorageFailed', 'StorageFull']);
-  /** From the moment a batch was closed until it was durable. */
+  /** The time from closing a batch until it is durable. */
   readonly commits = new Histogram();
-  /** For each write, how long the first of its batch waited for the disk: no write of it waited longer. */
+  /**
+   * For each write, how long the first write of its batch waited for the disk. That is an upper bound for the others.
+   */
   readonly durable = new Histogram();
   /** Bytes to and from all peers. */
   bytesSent = 0;
   bytesReceived = 0;
   connections = 0;
-  /** Attempts to reach somebody that came to nothing. */
+  /** Failed connection attempts. */
   failedDials = 0;
-  /** Waits for other members, by `kind end`; and how many were asked for, by `kind level end`. */
+  /** Wait durations, keyed by `kind end`. `levels` counts the requested quorums, keyed by `kind level end`. */
   readonly waits = new Histograms(REQUESTS_MAX);
   readonly levels = new Counts(REQUESTS_MAX);
 
-  /** `copies`: as it was asked for; null where it is no number of members. */
+  /** `copies` is the requested quorum, or null if the wait was not for a number of members. */
   waited(kind: WaitKind, end: WaitEnd, seconds: number, copies: string | number | null): void {
     this.waits.of(`${kind} ${end}`).observe(seconds);
     if (copies !== null) this.levels.add(`${kind} ${typeof copies === 'number' ? 'number' : copies} ${end}`);

@@ -1,14 +1,13 @@
 /**
- * Every metric of a node: its name, unit, type, labels and meaning, in one list. What is told, what docs/reference/METRICS.md says, and
- * what the dashboard and the alert rules in ops/ may ask for, all come from here.
+ * Defines every metric of a node: name, unit, type, labels and help text. This list is the source for the scrape
+ * output, the tables in docs/reference/METRICS.md, and the names that the dashboard and alert rules in ops/ may use.
  *
- * Names follow Prometheus' conventions: `hearsay_`, what is measured, the base unit (seconds, bytes), `_total` for what only
- * grows. Each metric is a function of one look at the node (`Observed`), taken when somebody asks: between two scrapes
- * nothing is done. A look costs what `status()` costs; nothing in it depends on how much is stored.
+ * Names follow Prometheus conventions: `hearsay_`, the quantity, the base unit (seconds, bytes), and `_total` for
+ * counters. Each metric is a function of one snapshot (`Observed`) taken at scrape time, so nothing runs between
+ * scrapes. A snapshot costs as much as `status()` and does not depend on the amount of data.
  *
- * ⚑ bounded: labels are names from closed lists, members up to `PEERS_MAX` (the rest are counted in
- * `hearsay_peers_unlisted`), routes of the API. Nothing that a client, a peer or a key can choose becomes a label, but for a
- * member's name.
+ * ⚑ bounded: label values come from fixed lists, API routes, and up to `PEERS_MAX` members (the rest are counted in
+ * `hearsay_peers_unlisted`). Except for a member's name, no value chosen by a client, a peer or a key becomes a label.
  */
 import type { ReplicaMeasures, ReplicaStatus } from '../replica/contract.ts';
 import { type Counts, type Histogram, OTHERS } from './histogram.ts';
@@ -26,26 +25,26 @@ export interface Metric {
   readonly type: 'counter' | 'gauge' | 'histogram';
   readonly unit: 'seconds' | 'bytes' | null;
   readonly labels: readonly string[];
-  /** One sentence: what it is, and what to think of it. */
+  /** What the metric measures and how to interpret it. */
   readonly help: string;
   readonly samples: (observed: Observed) => readonly Sample[];
 }
 
-/** One look at a node. */
+/** A snapshot of a node. */
 export interface Observed {
   readonly status: ReplicaStatus;
   readonly measures: ReplicaMeasures;
   readonly meter: Meter;
-  /** null where nobody serves the API. */
+  /** Null if the node does not serve the API. */
   readonly http: HttpMeter | null;
   readonly store: {
     readonly isReady: boolean;
     readonly hasFailed: boolean;
-    /** Change feeds that are open. */
+    /** The number of open change feeds. */
     readonly watches: number;
     readonly pendingBytes: number;
     readonly pendingBytesMax: number;
-    /** Of the store's files, and free beside them; null in memory. */
+    /** The size of the store's files, and the free disk space. Null for an in-memory store. */
     readonly diskBytes: number | null;
     readonly diskFreeBytes: number | null;
   };
@@ -55,7 +54,7 @@ export interface Observed {
     readonly refusedTargets: number;
     readonly refusedAddresses: number;
     readonly refusedSightings: number;
-    /** null without a key. */
+    /** Null without a cluster key. */
     readonly refusedProofs: Readonly<Record<string, number>> | null;
     readonly discovery: {
       readonly state: string;
@@ -64,14 +63,14 @@ export interface Observed {
     } | null;
     readonly swarmConnections: number | null;
   };
-  /** At the port, by why. */
+  /** Connections rejected at the port, by reason. */
   readonly refused: Readonly<Record<string, number>>;
 }
 
-/** Members with samples of their own. Each costs about 15 lines; a cluster this large is watched by its totals. */
+/** The most members with their own series. Each adds about 15 lines. Monitor a larger cluster by its totals. */
 export const PEERS_MAX = 100;
 
-/** Codes of links that ended, proofs that were refused: there are fewer; a peer may invent others. */
+/** The limit on distinct close and handshake codes. Fewer exist, but a peer can invent more. */
 const CODES_MAX = 64;
 
 const NONE: Labels = {};
@@ -96,7 +95,7 @@ const counter = (name: string, help: string, read: Read, text: Text = {}): Metri
 const histogram = (name: string, help: string, read: Read, labels: readonly string[] = []): Metric =>
   metric('histogram', `${name}_seconds`, help, read, { unit: 'seconds', labels });
 
-/** A single value is a sample without labels; null is none. */
+/** A single value becomes one sample without labels. Null becomes no sample. */
 function samplesOf(read: Read): Metric['samples'] {
   return (observed) => {
     const value = read(observed);
@@ -111,11 +110,11 @@ function samplesOf(read: Read): Metric['samples'] {
 type Member = ReplicaStatus['members'][number];
 type Peer = NonNullable<Member['peer']>;
 
-/** Members other than this one, in the order of their ids. */
+/** Returns the other members, ordered by id. */
 const peersOf = ({ status }: Observed): readonly Member[] =>
   status.members.filter(({ isSelf, peer }) => !isSelf && peer !== null);
 
-/** A sample for each other member of which `read` knows something. */
+/** One sample for each other member for which `read` returns a value. */
 const perPeer =
   (read: (peer: Peer, node: string, observed: Observed) => number | null): Read =>
   (observed) => {
@@ -129,15 +128,15 @@ const perPeer =
 
 const PEER = ['peer', 'name'] as const;
 
-/** One of `values` is 1 and the others 0. */
+/** One sample for each of `values`: 1 for `value` and 0 for the others. */
 const oneOf = (label: string, values: readonly string[], value: string): Sample[] =>
   values.map((each) => ({ labels: { [label]: each }, value: each === value ? 1 : 0 }));
 
-/** How many of `items` are each of `values`. */
+/** Counts how many of `items` equal each of `values`. */
 const countBy = (label: string, values: readonly string[], items: readonly (string | null)[]): Sample[] =>
   values.map((each) => ({ labels: { [label]: each }, value: items.filter((item) => item === each).length }));
 
-/** What the replica counted under each of these names; see docs/internals/PROTOCOL.md. */
+/** Reads the replica's counters with these names. See docs/internals/PROTOCOL.md. */
 const counted =
   (label: string, names: Readonly<Record<string, string>>): Read =>
   ({ status: { counts } }) =>
@@ -148,7 +147,7 @@ const count =
   ({ status: { counts } }) =>
     counts[name] ?? 0;
 
-/** The replica's counts whose name begins with `prefix`, by what follows. */
+/** Reads the replica's counters that begin with `prefix`. The rest of each name becomes the `code` label. */
 function countedWith(counts: Readonly<Record<string, number>>, prefix: string, labels: Labels): Sample[] {
   const codes: Record<string, number> = {};
   for (const [name, value] of Object.entries(counts)) {
@@ -166,7 +165,7 @@ function byCode(codes: Readonly<Record<string, number>>, labels: Labels = NONE):
   return samples;
 }
 
-/** Names of several words, one for each label. */
+/** Splits a space-separated name into one word per label. */
 function split(names: readonly string[], text: string): Labels {
   const words = text.split(' ');
   return Object.fromEntries(names.map((name, i) => [name, words[i] ?? OTHERS]));
@@ -182,80 +181,88 @@ const alone = (of: Histogram): Sample[] => [{ labels: NONE, histogram: of }];
 const IDENTITY: readonly Metric[] = [
   gauge(
     'info',
-    'Always 1; who this node is.',
+    'Always 1. The labels identify this node.',
     ({ status: { node, name, role, cluster } }) => [
       { labels: { node, name, role, cluster: cluster ?? 'none' }, value: 1 },
     ],
     { labels: ['node', 'name', 'role', 'cluster'] },
   ),
-  gauge('ready', '1 when it is alone or has compared clocks with a member since it started.', (o) => o.store.isReady),
   gauge(
-    'failed',
-    '1 when the disk has failed: it takes no more writes until it is restarted.',
-    (o) => o.store.hasFailed,
+    'ready',
+    '1 if the node is alone or has compared clocks with a member since it started.',
+    (o) => o.store.isReady,
   ),
+  gauge('failed', '1 if storage has failed. The node rejects writes until it is restarted.', (o) => o.store.hasFailed),
   gauge(
     'sync_state',
-    'One of the states is 1: in sync with each member that is not down, catching up, or cut off from all of them.',
+    '1 for the current state: in sync with every member that is not down, catching up, or cut off from all members.',
     ({ status }) => oneOf('state', ['in_sync', 'catching_up', 'cut_off'], status.sync.replace(' ', '_')),
     { labels: ['state'] },
   ),
   gauge(
     'returning',
-    '1 while it was away and has not caught up with a member yet.',
+    '1 if the node has been offline and has not caught up with a member yet.',
     ({ status }) => status.isReturning,
   ),
-  gauge('removed', '1 when an operator removed it: it syncs with nobody.', ({ status }) => status.isRemoved),
+  gauge(
+    'removed',
+    '1 if an operator removed this node from the cluster. It does not sync.',
+    ({ status }) => status.isRemoved,
+  ),
   gauge(
     'went_back',
-    '1 when peers had events of this node that it has lost: its disk was restored or replaced.',
+    '1 if peers had events that this node wrote and then lost, because its disk was restored or replaced.',
     ({ status }) => status.wentBack,
   ),
 ];
 
 const WRITES: readonly Metric[] = [
-  counter('writes', 'Writes taken by this node, a batch counting once.', ({ meter }) => meter.writes),
+  counter('writes', 'Writes accepted by this node. A batch counts once.', ({ meter }) => meter.writes),
   counter(
     'writes_refused',
-    'Writes refused, by error code (docs/reference/ERRORS.md).',
+    'Writes rejected, by error code (docs/reference/ERRORS.md).',
     ({ meter }) => countsAs(['code'], meter.refusedWrites),
     { labels: ['code'] },
   ),
   counter(
     'reads',
-    'Reads of the copy here: of one record (point) or of a range of them.',
+    'Local reads of one record (point) or of several (range).',
     ({ meter }) => [
       { labels: { kind: 'point' }, value: meter.pointReads },
       { labels: { kind: 'range' }, value: meter.rangeReads },
     ],
     { labels: ['kind'] },
   ),
-  counter('events_written', 'Events made here; an operation is one.', ({ measures }) => measures.eventsWritten),
   counter(
-    'events_received',
-    'Events of other nodes that came to be known here.',
-    ({ measures }) => measures.eventsReceived,
+    'events_written',
+    'Events created on this node, one per operation.',
+    ({ measures }) => measures.eventsWritten,
   ),
-  gauge('events', 'Events in the clock: all that this replica has seen.', ({ measures }) => measures.events),
+  counter('events_received', 'Events received from other nodes.', ({ measures }) => measures.eventsReceived),
+  gauge(
+    'events',
+    'Events in the clock, which is all events that this replica has seen.',
+    ({ measures }) => measures.events,
+  ),
   gauge(
     'actors',
-    'Writers in the clock: each run of a member is one; leaves hand theirs on.',
+    'Actors in the clock. A member uses a new actor after each restart; leaves reuse theirs.',
     ({ status }) => status.actors,
   ),
   histogram(
     'commit',
-    'From the moment a batch was closed until it was durable. Its count is how many commits there were.',
+    'Time from closing a batch until it is durable. The count is the number of commits.',
     ({ meter }) => alone(meter.commits),
   ),
   histogram(
     'write_durable',
-    'Of each write, how long it waited for the disk at most: as long as the first of its batch.',
+    'Upper bound on the time that each write waited for the disk: the wait of the first write in its batch.',
     ({ meter }) => alone(meter.durable),
   ),
-  gauge('pending_bytes', 'Written and not durable yet.', (o) => o.store.pendingBytes, { unit: 'bytes' }),
+  gauge('pending_bytes', 'Bytes written but not yet durable.', (o) => o.store.pendingBytes, { unit: 'bytes' }),
   gauge(
     'pending_limit_bytes',
-    'With this many pending bytes, writes are refused (Overloaded).',
+    'Limit on pending bytes. At the limit, writes fail with Overloaded.',
     (o) => o.store.pendingBytesMax,
     {
       unit: 'bytes',
@@ -263,25 +270,25 @@ const WRITES: readonly Metric[] = [
   ),
   histogram(
     'quorum_wait',
-    'Waits for other members: of a write (w), a read (r) or a session; reached, late (out of time) or ended before.',
+    'Time that a write (w), read (r) or session waited for other members, by outcome: reached, late (timed out) or ended (cancelled).',
     ({ meter }) =>
       Array.from(meter.waits.entries(), ([name, of]) => ({ labels: split(['kind', 'end'], name), histogram: of })),
     ['kind', 'end'],
   ),
   counter(
     'quorum_requests',
-    'Waits of writes and reads, by how many members were asked for (one, two, three, quorum, all, or a number).',
+    'Quorum writes and reads, by requested number of members (one, two, three, quorum, all or number) and outcome.',
     ({ meter }) => countsAs(['kind', 'copies', 'end'], meter.levels),
     { labels: ['kind', 'copies', 'end'] },
   ),
-  gauge('quorum_waiting', 'Waits for other members under way.', ({ measures }) => measures.requests),
-  gauge('watches', 'Change feeds that are open.', (o) => o.store.watches),
+  gauge('quorum_waiting', 'Requests that are waiting for other members.', ({ measures }) => measures.requests),
+  gauge('watches', 'Open change feeds.', (o) => o.store.watches),
 ];
 
 const PEERS: readonly Metric[] = [
   gauge(
     'members',
-    'Nodes in the table of members, by status. Those that are joining, up or leaving count for quorums.',
+    'Nodes in the membership table, by status. Those that are joining, up or leaving count for quorums.',
     ({ status }) =>
       countBy(
         'status',
@@ -290,12 +297,12 @@ const PEERS: readonly Metric[] = [
       ),
     { labels: ['status'] },
   ),
-  gauge('peers_unlisted', `Members beyond the first ${PEERS_MAX}: they have no samples of their own.`, (o) =>
+  gauge('peers_unlisted', `Members beyond the first ${PEERS_MAX}, which have no per-peer series.`, (o) =>
     Math.max(0, peersOf(o).length - PEERS_MAX),
   ),
   gauge(
     'peer_state',
-    'One of the states is 1: what the failure detector holds of the member.',
+    '1 for the current liveness state of the member, according to the failure detector.',
     (observed) =>
       peersOf(observed)
         .slice(0, PEERS_MAX)
@@ -309,7 +316,7 @@ const PEERS: readonly Metric[] = [
   ),
   gauge(
     'peer_linked',
-    '1 while there is a link with the member.',
+    '1 if this node has a link to the member.',
     perPeer(({ link }) => (link === null ? 0 : 1)),
     {
       labels: PEER,
@@ -317,7 +324,7 @@ const PEERS: readonly Metric[] = [
   ),
   gauge(
     'peer_phi',
-    'How unusual the silence of the member is: 8 makes it suspect.',
+    'Suspicion level (phi) of the failure detector for the member. At 8, the member becomes suspect.',
     perPeer(({ phi }) => phi),
     {
       labels: PEER,
@@ -325,7 +332,7 @@ const PEERS: readonly Metric[] = [
   ),
   gauge(
     'peer_silence_seconds',
-    'How long nothing was heard of the member.',
+    'Time since this node last heard from the member.',
     perPeer(({ silenceS }) => silenceS),
     {
       unit: 'seconds',
@@ -334,25 +341,25 @@ const PEERS: readonly Metric[] = [
   ),
   gauge(
     'peer_events_to_send',
-    'Events here that the member lacks, as far as it has told.',
+    'Events that this node has and the member lacks, according to its advertised clock.',
     perPeer(({ eventsToSend }) => eventsToSend),
     { labels: PEER },
   ),
   gauge(
     'peer_events_to_receive',
-    'Events of the member that are missing here, as far as it has told.',
+    'Events that the member has and this node lacks, according to its advertised clock.',
     perPeer(({ eventsToReceive }) => eventsToReceive),
     { labels: PEER },
   ),
   gauge(
     'peer_unequal_seconds',
-    'How long ago the member and this node had the same; 0: now. Absent: not in this run.',
+    'Time since the member and this node had equal clocks; 0 if they do now. Absent if they have not since startup.',
     perPeer(({ secondsSinceEqual }) => secondsSinceEqual),
     { unit: 'seconds', labels: PEER },
   ),
   gauge(
     'peer_clock_skew_seconds',
-    'Wall time of the member less that of this node, without the way.',
+    "The member's wall clock minus this node's. Not corrected for network delay.",
     perPeer((_, node, { status }) => {
       const skewMs = status.links.findLast((link) => link.node === node)?.clockSkewMs ?? null;
       return skewMs === null ? null : skewMs / 1_000;
@@ -361,7 +368,7 @@ const PEERS: readonly Metric[] = [
   ),
   counter(
     'peer_sent_bytes',
-    'Sent to the member in this run.',
+    'Bytes sent to the member since startup.',
     perPeer(({ bytesSent }) => bytesSent),
     {
       unit: 'bytes',
@@ -370,20 +377,22 @@ const PEERS: readonly Metric[] = [
   ),
   counter(
     'peer_received_bytes',
-    'Received from the member in this run.',
+    'Bytes received from the member since startup.',
     perPeer(({ bytesReceived }) => bytesReceived),
     {
       unit: 'bytes',
       labels: PEER,
     },
   ),
-  counter('sent_bytes', 'Sent to all peers, leaves too.', ({ meter }) => meter.bytesSent, { unit: 'bytes' }),
-  counter('received_bytes', 'Received from all peers, leaves too.', ({ meter }) => meter.bytesReceived, {
+  counter('sent_bytes', 'Bytes sent to all peers, including leaves.', ({ meter }) => meter.bytesSent, {
+    unit: 'bytes',
+  }),
+  counter('received_bytes', 'Bytes received from all peers, including leaves.', ({ meter }) => meter.bytesReceived, {
     unit: 'bytes',
   }),
   gauge(
     'links',
-    'Connections with peers: of members and leaves (none: not known yet), by how far the comparison is.',
+    'Open links, by sync state and by role of the peer (none if not yet known).',
     ({ status: { links } }) =>
       ['member', 'leaf', 'none'].flatMap((role) =>
         countBy(
@@ -394,10 +403,10 @@ const PEERS: readonly Metric[] = [
       ),
     { labels: ['role', 'state'] },
   ),
-  counter('connections', 'Connections with peers since the start.', ({ meter }) => meter.connections),
+  counter('connections', 'Peer connections opened since startup.', ({ meter }) => meter.connections),
   counter(
     'links_closed',
-    'Links that ended with a reason, by who ended them and the code (docs/internals/PROTOCOL.md).',
+    'Links closed with a reason, by the side that closed them and the code (docs/internals/PROTOCOL.md).',
     ({ status: { counts } }) => [
       ...countedWith(counts, 'link: closed, ', { by: 'node' }),
       ...countedWith(counts, 'link: closed by the peer, ', { by: 'peer' }),
@@ -406,7 +415,7 @@ const PEERS: readonly Metric[] = [
   ),
   counter(
     'verdicts',
-    'What the failure detector has come to hold of members.',
+    "Changes of a member's liveness state, by new state.",
     counted('state', { alive: 'verdict: alive', suspect: 'verdict: suspect', down: 'verdict: down' }),
     { labels: ['state'] },
   ),
@@ -415,7 +424,7 @@ const PEERS: readonly Metric[] = [
 const SYNC: readonly Metric[] = [
   counter(
     'rounds',
-    'Rounds of anti-entropy to peers, by what became of them; slow: the peer was below the floor of deletes.',
+    'Anti-entropy rounds sent to peers, by step. slow counts full rounds, needed when the peer is below the GC watermark.',
     counted('step', {
       begun: 'round: begun',
       completed: 'round: completed',
@@ -428,7 +437,7 @@ const SYNC: readonly Metric[] = [
   ),
   counter(
     'refused_input',
-    'What peers have sent and was not taken: messages, records, records of keys that are not held here.',
+    'Rejected input from peers: messages, records, and records outside the prefixes that this node holds.',
     counted('what', {
       message: 'refused: message',
       record: 'refused: record',
@@ -438,50 +447,62 @@ const SYNC: readonly Metric[] = [
   ),
   counter(
     'unknown_messages',
-    'Messages of types that this build does not know: a peer is newer.',
+    'Messages of an unknown type, which means that a peer runs a newer version.',
     count('ignored: unknown type of message'),
   ),
   counter(
     'timestamps_ahead',
-    'Batches of records with a timestamp far ahead of the wall clock here.',
+    "Batches of records with a timestamp far ahead of this node's wall clock.",
     count('timestamps too far ahead'),
   ),
-  counter('guard_alarms', 'Equal clocks with unequal contents: events were lost somewhere.', count('guard: alarm')),
+  counter(
+    'guard_alarms',
+    'Consistency guard alarms: equal clocks with different contents, so some node has lost events.',
+    count('guard: alarm'),
+  ),
   counter(
     'guard_losses',
-    'It was here that they were lost, and they are fetched again.',
+    'Times that this node found that it had lost events and fetched them again.',
     count('guard: events lost here'),
   ),
-  counter('guard_copied', 'Times that a peer sent what was lost here.', count('guard: dots copied')),
+  counter('guard_copied', 'Times that a peer sent events that this node had lost.', count('guard: dots copied')),
   counter(
     'guard_mended',
-    'Values that the disk had changed into others, and that a peer proved wrong.',
+    "Values that were corrupted on disk and repaired from a peer's copy.",
     count('guard: values mended'),
   ),
-  counter('records_damaged', 'Records that the disk has damaged.', count('guard: record damaged')),
-  counter('scrubs', 'Times that all records were read again and found whole.', count('scrub: all records read')),
-  gauge('ghosts', 'Deletes still remembered, as of the last look at all of them.', ({ measures }) => measures.ghosts),
+  counter('records_damaged', 'Corrupt records found on disk.', count('guard: record damaged')),
+  counter(
+    'scrubs',
+    'Completed scrubs: background passes that read all records and found them intact.',
+    count('scrub: all records read'),
+  ),
+  gauge('ghosts', 'Tombstones stored, as of the last full scan.', ({ measures }) => measures.ghosts),
   gauge(
     'ghosts_blocked',
-    'Those of them that wait for a member to hear of them.',
+    'Tombstones that cannot be pruned until some member has seen them.',
     ({ measures }) => measures.ghostsBlocked,
   ),
-  gauge('ghosts_blocking_members', 'Members that they wait for.', ({ status }) => status.blockedBy.length),
-  counter('ghosts_dropped', 'Deletes that every member knew, and that were forgotten.', count('ghost: dropped')),
+  gauge(
+    'ghosts_blocking_members',
+    'Members that block the pruning of tombstones.',
+    ({ status }) => status.blockedBy.length,
+  ),
+  counter('ghosts_dropped', 'Tombstones pruned after every member had seen them.', count('ghost: dropped')),
   gauge(
     'residue_events',
-    'Events covered for some records alone, until a round completes.',
+    'Events in per-record causal contexts. They move into the clock when an anti-entropy round completes.',
     ({ measures }) => measures.residueEvents,
   ),
-  counter('expired_records', 'Times that records whose time had ended were removed.', count('expiry: records removed')),
+  counter('expired_records', 'Times that expired records were removed.', count('expiry: records removed')),
   counter(
     'expiry_postponed',
-    'Times that they were not, since clocks disagree.',
+    'Times that the removal of expired records was postponed because wall clocks disagree.',
     count('expiry: put off, clocks disagree'),
   ),
   counter(
     'clones_seen',
-    'Times that a copy of this store was found running.',
+    'Times that a running clone of this store was detected.',
     count('identity: a copy of this store is running'),
   ),
 ];
@@ -489,7 +510,7 @@ const SYNC: readonly Metric[] = [
 const NETWORK: readonly Metric[] = [
   gauge(
     'targets',
-    'Nodes that it would be linked with, by what is done about it.',
+    'Nodes that this node should be linked to, by connection state.',
     ({ mesh }) =>
       countBy(
         'state',
@@ -498,11 +519,11 @@ const NETWORK: readonly Metric[] = [
       ),
     { labels: ['state'] },
   ),
-  gauge('dialling', 'Attempts to connect under way.', ({ mesh }) => mesh.dialling),
-  counter('dials_failed', 'Attempts to connect that came to nothing.', ({ meter }) => meter.failedDials),
+  gauge('dialling', 'Connection attempts in progress.', ({ mesh }) => mesh.dialling),
+  counter('dials_failed', 'Failed connection attempts.', ({ meter }) => meter.failedDials),
   counter(
     'mesh_refused',
-    'Nodes and addresses passed over since there were too many, and announcements in a flood of them.',
+    'Nodes, addresses and announcements that were ignored because there were too many.',
     ({ mesh }) => [
       { labels: { what: 'node' }, value: mesh.refusedTargets },
       { labels: { what: 'address' }, value: mesh.refusedAddresses },
@@ -510,25 +531,25 @@ const NETWORK: readonly Metric[] = [
     ],
     { labels: ['what'] },
   ),
-  gauge('discovery_up', '1 while it hears others on the LAN. Absent: it does not listen.', ({ mesh }) =>
+  gauge('discovery_up', '1 if LAN discovery is listening. Absent if discovery is off.', ({ mesh }) =>
     mesh.discovery === null ? null : mesh.discovery.state === 'listening',
   ),
-  gauge('discovery_sightings', 'Nodes heard on the LAN.', ({ mesh }) => mesh.discovery?.sightings.length ?? null),
+  gauge('discovery_sightings', 'Nodes discovered on the LAN.', ({ mesh }) => mesh.discovery?.sightings.length ?? null),
   counter(
     'discovery_refused',
-    'Announcements that were nonsense, or for which there was no room.',
+    'Announcements that were ignored because they were malformed or over a limit.',
     ({ mesh }) => mesh.discovery?.refused ?? null,
   ),
   gauge('swarm_connections', 'Connections through hyperswarm.', ({ mesh }) => mesh.swarmConnections),
   counter(
     'proofs_refused',
-    'Handshakes that came to nothing, by why: a wrong key, a token that is not taken.',
+    'Failed handshakes, by reason, such as a wrong key or a rejected token.',
     ({ mesh }) => byCode(mesh.refusedProofs ?? {}),
     { labels: ['code'] },
   ),
   counter(
     'port_refused',
-    'What was turned away at the port before it could say anything.',
+    'Connections rejected at the port before the handshake, by reason.',
     ({ refused }) => byCode(refused),
     {
       labels: ['code'],
@@ -539,13 +560,13 @@ const NETWORK: readonly Metric[] = [
 const API: readonly Metric[] = [
   counter(
     'http_requests',
-    'Requests, by route and status; what fits no route is of the route none, what the client did not wait for of the status none.',
+    'HTTP requests. The route is none if no route matched, and the status is none if the client disconnected first.',
     ({ http }) => (http === null ? [] : countsAs(['method', 'route', 'status'], http.answers)),
     { labels: ['method', 'route', 'status'] },
   ),
   histogram(
     'http_request',
-    'From the head of a request until its answer was sent, by route; of event streams, until they ended.',
+    'Time from receiving the request headers until the response is sent or the event stream ends.',
     ({ http }) =>
       http === null
         ? []
@@ -557,17 +578,17 @@ const API: readonly Metric[] = [
   ),
   counter(
     'http_internal_errors',
-    'Requests that ended in 500: a bug. The log has more.',
+    'Requests that failed with status 500, which indicates a bug. See the log.',
     ({ http }) => http?.internalErrors ?? null,
   ),
-  gauge('http_under_way', 'Requests under way, event streams apart.', ({ http }) => http?.underWay() ?? null),
-  gauge('http_streams', 'Event streams that are open.', ({ http }) => http?.streams() ?? null),
-  gauge('http_body_bytes', 'Bodies that are being read, all together.', ({ http }) => http?.bodyBytes() ?? null, {
+  gauge('http_under_way', 'Requests in progress, excluding event streams.', ({ http }) => http?.underWay() ?? null),
+  gauge('http_streams', 'Open event streams.', ({ http }) => http?.streams() ?? null),
+  gauge('http_body_bytes', 'Total bytes of request bodies being received.', ({ http }) => http?.bodyBytes() ?? null, {
     unit: 'bytes',
   }),
   gauge(
     'http_unread_bytes',
-    'Answers that clients have not read yet, all together.',
+    'Total bytes of responses that clients have not read yet.',
     ({ http }) => http?.unreadBytes() ?? null,
     {
       unit: 'bytes',
@@ -578,26 +599,31 @@ const API: readonly Metric[] = [
 const STORAGE: readonly Metric[] = [
   gauge(
     'storage_bytes',
-    'Files of the store. They grow and never shrink; compact makes them anew.',
+    "Size of the store's files. They shrink only when hearsay compact rewrites them.",
     (o) => o.store.diskBytes,
     {
       unit: 'bytes',
     },
   ),
-  gauge('storage_free_bytes', 'Free on their file system, for this user.', (o) => o.store.diskFreeBytes, {
-    unit: 'bytes',
-  }),
+  gauge(
+    'storage_free_bytes',
+    "Space available to this user on the store's file system.",
+    (o) => o.store.diskFreeBytes,
+    {
+      unit: 'bytes',
+    },
+  ),
 ];
 
-/** In the order in which docs/reference/METRICS.md tells them. */
+/** The sections of docs/reference/METRICS.md, in order. */
 export const METRICS_BY_PART: ReadonlyMap<string, readonly Metric[]> = new Map([
-  ['The node', IDENTITY],
+  ['Node', IDENTITY],
   ['Writes and reads', WRITES],
   ['Members and links', PEERS],
-  ['Keeping copies equal', SYNC],
-  ['Finding each other', NETWORK],
-  ['The HTTP API', API],
-  ['The disk', STORAGE],
+  ['Replication and integrity', SYNC],
+  ['Discovery and connections', NETWORK],
+  ['HTTP API', API],
+  ['Storage', STORAGE],
 ]);
 
 export const METRICS: readonly Metric[] = [...METRICS_BY_PART.values()].flat();

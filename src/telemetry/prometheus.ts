@@ -1,17 +1,17 @@
 /**
- * The metrics as Prometheus reads them, through `prom-client`, which is loaded when the first scrape comes: a node that
- * nobody scrapes does not pay for it, and one without it says what to install.
+ * Exports metrics in Prometheus format through `prom-client`. The package is loaded at the first scrape, so it costs
+ * nothing on a node that is never scraped. If it is missing, the error says what to install.
  *
- * Each store has a registry of its own, filled anew from one look at every scrape; nothing is counted here. What belongs to
- * the process rather than to a store (memory, CPU, event-loop lag, garbage collection) comes from prom-client's own
- * collectors, begun once for the process, whichever of its stores is scraped.
+ * Each store has its own registry, filled from one snapshot at each scrape. Nothing is counted here. Process metrics
+ * (memory, CPU, event-loop lag, garbage collection) come from prom-client's default collectors, which start once per
+ * process.
  */
 import type * as PromClient from 'prom-client';
 import { HearsayError } from '../../crdts/error.ts';
 import type { Histogram } from './histogram.ts';
 import { METRICS, type Metric, type Observed, type Sample } from './metrics.ts';
 
-/** Answers a scrape, in the format of `METRICS_CONTENT_TYPE`. */
+/** Returns the text of a scrape, in the format of `METRICS_CONTENT_TYPE`. */
 export type Exporter = () => Promise<string>;
 
 export const METRICS_CONTENT_TYPE = 'text/plain; version=0.0.4; charset=utf-8';
@@ -19,7 +19,7 @@ export const METRICS_CONTENT_TYPE = 'text/plain; version=0.0.4; charset=utf-8';
 type Client = typeof PromClient;
 type Registry = PromClient.Registry;
 
-/** One line of the text: prom-client's shape of a value. */
+/** One output line, in prom-client's format for a value. */
 interface Line {
   readonly metricName: string;
   readonly labels: Readonly<Record<string, string | number>>;
@@ -27,8 +27,8 @@ interface Line {
 }
 
 /**
- * `observe`: one look at the store. The exporter throws `DependencyMissing` where prom-client is not installed, and what
- * `observe` throws. `load`: for tests.
+ * `observe` takes a snapshot of the store. The exporter throws `DependencyMissing` if prom-client is not installed, and
+ * passes on errors from `observe`. `load` is for tests.
  */
 export function prometheusExporter(
   observe: () => Promise<Observed>,
@@ -49,12 +49,12 @@ async function loaded(load: () => Promise<Client>): Promise<Client> {
   try {
     return await load();
   } catch (cause) {
-    const text = 'metrics need the package prom-client, which was not installed with this one: npm install prom-client';
+    const text = 'Metrics need the optional package prom-client. Run "npm install prom-client".';
     throw new HearsayError('DependencyMissing', text, { package: 'prom-client' }, cause);
   }
 }
 
-/** There is one heap and one event loop, however many stores. */
+/** Shared by all stores, because a process has one heap and one event loop. */
 const processRegistries = new WeakMap<Client, Registry>();
 
 function processRegistry(client: Client): Registry {
@@ -70,7 +70,7 @@ function processRegistry(client: Client): Registry {
 function registryOf(client: Client, observed: () => Observed): Registry {
   const registry = new client.Registry();
   for (const metric of METRICS) {
-    // All that a registry asks of a metric. Those of prom-client count by themselves, value by value: here it is done already.
+    // The minimal interface that a registry needs. prom-client's classes do their own counting, which is not needed.
     const collected = {
       ...headOf(metric),
       get: async () => ({ ...headOf(metric), values: linesOf(metric, observed()) }),
@@ -93,8 +93,8 @@ function linesOfSample(name: string, sample: Sample): Line[] {
 }
 
 /**
- * The name of a node may have characters that steer a terminal, and the text format allows them: whoever looks at /metrics with
- * curl would have their screen cleared. They are written as `\u001b`.
+ * Escapes control characters as `\u001b`. The text format allows them, so a node's name could otherwise control the
+ * terminal of a user who reads /metrics with curl.
  */
 function harmless(labels: Line['labels']): Line['labels'] {
   if (!Object.values(labels).some((label) => STEERING.test(String(label)))) return labels;

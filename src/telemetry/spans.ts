@@ -1,19 +1,19 @@
 /**
- * Spans through `@opentelemetry/api`: one write followed from the request that asked for it to the disks of the peers.
+ * Tracing through `@opentelemetry/api`. A trace follows a write from its request to the disks of the peers.
  *
- *     PUT /v1/keys/{key}                      the API, under the caller's `traceparent`
- *     └─ hearsay.write                        until it is durable here, and on as many members as were asked for
- *        ├─ hearsay.commit                    its batch, from being closed to being durable
+ *     PUT /v1/keys/{key}                      the API request, under the caller's `traceparent`
+ *     └─ hearsay.write                        until it is durable here and on the requested quorum
+ *        ├─ hearsay.commit                    its batch, from closed to durable
  *        ├─ hearsay.quorum                    the wait for other members
- *        └─ hearsay.receive                   at each member that got it by push, from the frame on
+ *        └─ hearsay.receive                   on each member that received it by push, from the frame's arrival
  *           └─ hearsay.commit
- *     └─ hearsay.read                         a read that asks other members
+ *     └─ hearsay.read                         a quorum read
  *
- * The package is an optional peer dependency, and says nothing unless the app has installed an SDK: both are looked for
- * once, when the store is opened. Without them there is no `Spans`, and whoever would use it asks for nothing but that. A
- * trace that its sampler leaves out is not told to peers either.
+ * The package is an optional peer dependency and records nothing unless the app has installed an SDK. Both are detected
+ * once, when the store opens. Without them there is no `Spans`, and tracing costs callers one null check. A trace that
+ * is not sampled is not sent to peers.
  *
- * No span names a key or a value: they go to other places than the data does.
+ * Spans never contain keys or values, because traces are sent to other systems than the data.
  */
 import type * as OpenTelemetry from '@opentelemetry/api';
 import { HearsayError } from '../../crdts/error.ts';
@@ -31,34 +31,34 @@ export type Attributes = Readonly<Record<string, string | number | boolean>>;
 
 const NAME = 'hearsay';
 
-// The types of the package stay out of what this module declares: those who use hearsay from TypeScript may not have it.
+// These declarations avoid the package's types, because TypeScript users of hearsay may not have it installed.
 
 export interface Spans {
-  /** A request that came in. `traceparent`: its header; for where no span is active. */
+  /** Starts the span of an incoming request. Its `traceparent` header is used if no span is active. */
   request(name: string, traceparent: string | undefined, beginning: Beginning): Span;
-  /** `traceparent`: under which; default: the active span. */
+  /** Starts a span under `traceparent`, or by default under the active span. */
   begin(name: string, traceparent: string | undefined, attributes?: Attributes): Span;
-  /** What a peer has told of a trace; null when it is none. */
+  /** Starts a span under a trace context received from a peer. Returns null if the context is invalid. */
   received(context: Uint8Array, beginning: Beginning): Span | null;
 }
 
 export interface Span {
   readonly traceparent: string;
-  /** For the peers; undefined where nobody records it. */
+  /** The trace context to send to peers. Undefined if the span is not recorded. */
   readonly context: Uint8Array | undefined;
   child(name: string, beginning?: Beginning): Span;
   set(attributes: Attributes): void;
-  /** `error`: what it ended in, or its code. Once. */
+  /** Ends the span. `error` is the failure or its code. Call it once. */
   end(error?: unknown): void;
 }
 
 interface Beginning {
   readonly attributes?: Attributes | undefined;
-  /** As `performance.now()` tells it; default: now. */
+  /** A `performance.now()` value. Default: now. */
   readonly beginMs?: number | undefined;
 }
 
-/** null without the package, and without an SDK. */
+/** Returns null if the package or an SDK is missing. */
 export async function openSpans(): Promise<Spans | null> {
   if (!isAnythingInstalled()) return null;
   const api = await import(/* webpackIgnore: true */ '@opentelemetry/api').catch(() => null);
@@ -66,11 +66,11 @@ export async function openSpans(): Promise<Spans | null> {
   return api === null || tracer === null ? null : new Tracing(api, tracer);
 }
 
-/** An SDK leaves itself where every copy of the API finds it; where there is none, 15 ms of loading are saved. */
+/** An SDK registers itself under a global symbol. Checking for that first saves 15 ms of loading if there is none. */
 const isAnythingInstalled = (): boolean =>
   Object.getOwnPropertySymbols(globalThis).some(({ description }) => description?.startsWith('opentelemetry.js.api.'));
 
-/** What the API hands out before an SDK is installed, leads nowhere. */
+/** Returns null if no SDK is installed, since the API's default tracer records nothing. */
 function tracerOf({ trace, ProxyTracerProvider }: Api): Tracer | null {
   const provider = trace.getTracerProvider();
   if (provider instanceof ProxyTracerProvider) return provider.getDelegateTracer(NAME) ?? null;
@@ -87,7 +87,7 @@ class Tracing implements Spans {
   }
 
   request(name: string, traceparent: string | undefined, beginning: Beginning): Span {
-    // Where the app has its HTTP server instrumented, there is a span for the request already.
+    // If the app instruments its HTTP server, the request already has a span.
     const active = this.#api.context.active();
     const isCovered = this.#api.trace.getSpan(active) !== undefined;
     const parent = isCovered ? active : this.#under(parseTraceparent(traceparent));
