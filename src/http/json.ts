@@ -51,7 +51,8 @@ function jsonOf(value: Value, depth: number): Json {
 
 const notStorable = (): HearsayError => invalid('Unsupported value.');
 
-const tooDeep = (): HearsayError => overLimit('ValueTooDeep', 'Value nesting depth', DEPTH_MAX, 'flatten it, or use a map');
+const tooDeep = (): HearsayError =>
+  overLimit('ValueTooDeep', 'Value nesting depth', DEPTH_MAX, 'flatten it, or use a map');
 
 function objectToJson(value: NonNullable<Value & object>, depth: number): Json {
   if (value instanceof Uint8Array) return { $bytes: toBase64(value) };
