@@ -1,17 +1,22 @@
 /**
- * Answers to reads: what a peer's clock lacks of a range of paths, sent at once and not with the next round.
+ * Answers a peer's reads: sends the records of a path range that the peer's clock lacks, without waiting for the next
+ * anti-entropy round.
  *
- *     fetch(request, range) ──▶ every record of the range with a dot that the peer lacks, or with residue ──▶ fetched(request)
+ *     fetch(request, range) ──▶ records with a dot that the peer lacks, or with causal context ──▶ fetched(request)
  *
- * It is a push in all but name, so it costs what the two replicas differ by: in sync, one small message each way. What the
- * peer may conclude from *fetched*: of this range, everything that my clock contained when the request arrived is there.
+ * An answer works like a push, so its cost depends on how much the replicas differ. In sync, it is one small message
+ * each way. After `fetched`, the peer has everything in the range that the local clock contained when the request
+ * arrived.
  *
- * A record that lost dots and got none is found too: by its ghost, by the dot that replaced what it lost, by its residue,
- * or, where the ghost has been forgotten and the peer's clock is below that floor, by telling what of the range is alive.
- * ⚑ one-instant: the records of a page, what is alive in it, and the clocks that both are told with.
+ * A record that only lost dots is also found: by its tombstone, by the dot that replaced the lost ones, or by its
+ * causal context. If the tombstone was dropped and the peer's clock is below the GC watermark, the answer lists the
+ * range's live dots.
  *
- * Requests of one link are answered one after the other, each in short reads, as the window has room.
- * ⚑ returning: whoever may lack what all members have answers only once he has it: he counts as one who has what was acknowledged.
+ * The requests of one link are answered in order, in short reads, while the send window has room.
+ *
+ * ⚑ one-instant: a page's records, its live dots and the clocks sent with them are read in one synchronous step.
+ * ⚑ returning: a member that may lack data held by all members catches up before it answers, because the caller assumes
+ * that it has every acknowledged write.
  */
 import { toByteString, Writer } from '../../crdts/bytes.ts';
 import { documentsAt } from '../../crdts/chunk-path.ts';
@@ -26,19 +31,19 @@ import { encodeClock, type Link } from './link.ts';
 import type { Outbox } from './outbox.ts';
 import { sizeOf } from './sizes.ts';
 
-/** Requests of one peer at a time: twice what one process may have open in all is a bug or malice. */
+/** Open requests per peer. This is twice what one process may have open in total, so more means a bug or an attack. */
 const FETCHES_MAX = 20_000;
-/** Of a leaf, while those of all take too much memory. */
+/** The limit for a leaf while the open requests of all links use too much memory. */
 const FETCHES_MIN = 100;
-/** Rows read before others get a turn: about 10 ms. */
+/** Rows read before yielding to other work: about 10 ms. */
 const ROWS_A_STEP = 1_000;
 
 interface Answer {
-  /** null: of one request there are more ranges to come. */
+  /** Null if more ranges of the same request follow. */
   readonly request: number | null;
   readonly end: Path;
   at: Path;
-  /** Of both ends, as they were asked about. */
+  /** Combined length of the requested start and end paths. */
   readonly bytes: number;
 }
 
@@ -58,11 +63,11 @@ export class Answers {
     return this.#answers.length === 0;
   }
 
-  /** The peer asks for what it lacks of a range. Throws `TooManyRequests`. */
+  /** Queues a peer's request for what it lacks in a range. Throws `TooManyRequests`. */
   add(question: Fetch): void {
     const limit = this.#link.mayAsk ? FETCHES_MAX : FETCHES_MIN;
     if (this.#answers.length >= limit) {
-      throw new HearsayError('TooManyRequests', 'a peer asks for more at once than it may', { limit });
+      throw new HearsayError('TooManyRequests', 'The peer has too many open requests.', { limit });
     }
     const ranges = this.#link.askable(boundOf(question.start), boundOf(question.end));
     ranges.forEach(({ start, end }, i) => {
@@ -73,7 +78,9 @@ export class Answers {
     });
   }
 
-  /** Sends what the window has room for. True when it stopped for others' sake, and wants to go on at once. */
+  /**
+   * Sends as much as the window allows. Returns true if it yielded to other work and should be called again at once.
+   */
   advance(nowMs: number): boolean {
     if (this.#core.isBehind()) return false;
     let rowsLeft = ROWS_A_STEP;
@@ -86,12 +93,12 @@ export class Answers {
     return false;
   }
 
-  /** One frame of records, and what is alive beside them; returns how many rows were read for it. */
+  /** Sends one frame of records, and the list of live dots if needed. Returns the number of rows read. */
   #sendPage(answer: Answer, rowsMax: number, nowMs: number): number {
     const { engine } = this.#core;
     const { behind } = this.#link.peer;
     const start = answer.at;
-    // In sync there is nothing to find.
+    // The peer is in sync, so there is nothing to find.
     if (behind.isEmpty && !engine.hasCausalContext) {
       answer.at = answer.end;
       return 0;
@@ -107,7 +114,7 @@ export class Answers {
       const record = isNeeded ? this.#outbox.recordOf(path, row) : null;
       if (record !== null) bytes += sizeOf(record);
       const isFull = count >= rowsMax || (bytes > this.#link.recordsBytes && records.length > 0);
-      // ⚑ document-whole: what is alive of a document is told with all of it.
+      // ⚑ document-whole: a list of live dots never covers only part of a document.
       if (isFull && (count === 0 || !isOneDocument(path, answer.at))) {
         isAtEnd = false;
         break;
@@ -118,8 +125,9 @@ export class Answers {
       if (alive !== null) for (const { actor, n } of row.entries) alive.add(actor, n);
     }
     if (isAtEnd) answer.at = answer.end;
-    // As of now: the peer takes the records for known as soon as they are sent, and they are no part of what both have seen.
-    // ⚑ answer-alive: but what is under way to it is: it takes that in before this, and what has died since would look alive.
+    // Compute the scope before sending: sent records count as known to the peer, but do not belong in the scope.
+    // ⚑ answer-alive: dots already in flight do belong in it. The peer applies them before this list, so those removed
+    // since would otherwise stay live there.
     const scope = alive === null ? null : engine.clock.minus(behind);
     scope?.addAll(this.#outbox.dots);
     const seen = encodeClock(behind);
@@ -129,8 +137,8 @@ export class Answers {
   }
 
   /**
-   * Whether the peer has all dots of the row, or (`isSoonEnough`) is about to. ⚑ answer-alive: beside a list of what is alive that is not
-   * enough: what is under way may be refused, and the list would be taken.
+   * Whether the peer has all dots of the row. With `isSoonEnough`, dots in flight count too.
+   * ⚑ answer-alive: they must not count when live dots are listed. The peer could refuse them and still apply the list.
    */
   #hasAll({ entries }: Row, isSoonEnough: boolean): boolean {
     const { peer } = this.#link;
@@ -161,18 +169,18 @@ export class Answers {
   }
 }
 
-/** `before`: a path, with more behind it. */
+/** Whether `path` belongs to the same document as `before`, which is a path plus a suffix. */
 function isOneDocument(path: Path, before: Path): boolean {
   const place = documentsAt(path);
   return place !== null && before.startsWith(place);
 }
 
-/** Where a range begins or ends: what lies beyond the longest path makes no difference, and is not kept. */
+/** Converts a range bound to a path. Bytes beyond the maximum path length have no effect and are dropped. */
 const boundOf = (bytes: Uint8Array): Path => toByteString(bytes.subarray(0, PATH_BYTES_MAX + 1));
 
 const writer = new Writer();
 
-/** A path as messages carry it. */
+/** Encodes a path for a message. */
 export function bytesOf(path: Path): Uint8Array {
   writer.reset().byteString(path);
   return writer.finish();

@@ -1,4 +1,7 @@
-/** What the parts of a replica share: the engine, who we are, and ways to report. Made by replica.ts, handed to its parts. */
+/**
+ * What the components of a replica share: the engine, the node's identity, counters and logging. replica.ts creates it
+ * and passes it to each component.
+ */
 import type { Effect, Now, Pace, Role } from '../protocol/terms.ts';
 import type { Clock } from '../../crdts/clock.ts';
 import type { Engine } from '../../crdts/engine.ts';
@@ -16,30 +19,36 @@ export interface Core {
   readonly pace: Pace;
   readonly detector: DetectorOptions;
   readonly random: () => number;
-  /** All links that are open, in whatever state. */
+  /** All open links, in any state. */
   readonly links: ReadonlyMap<number, Link>;
-  /** The batch that all of the store's contents, as they are now, will be durable with. */
+  /** The number of the batch whose commit makes the store's current contents durable. */
   batch(): number;
-  /** The last known clock of another member; undefined: it was not met in this run. */
+  /** The last known clock of another member. Returns undefined if it has not connected in this run. */
   clockOf(node: string): PeerClock | undefined;
-  /** This node was away, and must catch up before it sends anything. */
+  /** Whether this node was away and must catch up before it sends anything. */
   isSilent(): boolean;
-  /** Of what was acknowledged this replica may have nothing: it is new, or had left, or may have been put back to an older copy. */
+  /**
+   * Whether this replica may lack acknowledged writes: it is new, had left, or may have been restored from an older
+   * copy.
+   */
   isBehind(): boolean;
-  /** Whatever is said to be on all members is here. */
+  /** Whether this replica has everything that is reported to be on all members. */
   isOneOfAll(): boolean;
-  /** False for a leaf and a path outside its prefixes. */
+  /** Returns false if this is a leaf and the path is outside its prefixes. */
   isHeldHere(path: string): boolean;
-  /** The records under these prefixes, for a member to find what a leaf holds; null: this is a leaf. */
+  /** Reads the records under a leaf's prefixes in path order. Returns null if this node is a leaf. */
   inPathOrder(prefixes: readonly Path[]): PathOrder | null;
-  /** What of the first clock is not in the second, in few bits (gone.ts); null: too much for one message, or this is a leaf. */
+  /**
+   * Encodes `seen` minus `held` compactly (gone.ts). Returns null if that does not fit one message or this node is a
+   * leaf.
+   */
   packGone(seen: Clock, held: Clock): Uint8Array | null;
-  /** Something happened once more; the names are listed in docs/internals/PROTOCOL.md. */
+  /** Increments an event counter. docs/internals/PROTOCOL.md lists the names. */
   count(name: string): void;
   log(level: (Effect & { type: 'log' })['level'], message: string, fields?: Readonly<Record<string, unknown>>): void;
 }
 
-/** `ms`, more or less by a random share of up to `spread`. */
+/** Returns `ms`, randomly increased or decreased by a fraction of up to `spread`. */
 export const jittered = (ms: number, spread: number, random: () => number): number =>
   ms * (1 - spread + 2 * spread * random());
 

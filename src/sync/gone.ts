@@ -1,35 +1,41 @@
 /**
- * Which of the events that both have seen are gone here, in few bits: what a peer is told that was away for long.
+ * A compact encoding of the dots that both sides have seen and this side has removed. It is sent to a peer that was
+ * offline for a long time.
  *
- * A clock takes two bytes or more for each interval. When 1,000 of 100,000 records are gone, which ones can be said in a byte each:
+ * A clock needs at least two bytes per interval. If 1,000 of 100,000 records were removed, this encoding needs about
+ * one byte for each. It stores run lengths:
  *
- *     seen      1 2 3 4 5 6 7 8 9 10 …      of them gone: 4, 5, 9
- *     lengths   3 alive, 2 gone, 3 alive, 1 gone
+ *     seen      1 2 3 4 5 6 7 8 9 10 …      removed: 4, 5, 9
+ *     lengths   3 live, 2 removed, 3 live, 1 removed
  *
- * Each length is a row of yes-or-no questions ("is it over 1? over 3? over 7?"), and each answer is coded by how likely it has been so far:
- * the likelier, the fewer bits. Both sides ask the same questions and learn the same odds.
+ * Each length becomes a series of yes-or-no questions ("over 1? over 3? over 7?"). An adaptive arithmetic coder encodes
+ * the answers, using fewer bits for likelier ones. The encoder and the decoder ask the same questions and so learn the
+ * same probabilities.
  *
- * Source: Rissanen, Langdon, *Arithmetic coding* (1979). The division of the range is that of Mahoney's lpaq.
+ * Source: Rissanen, Langdon, *Arithmetic coding* (1979). The range is divided as in Mahoney's lpaq.
  */
 import { malformed, type Reader, Writer } from '../../crdts/bytes.ts';
 import { Clock, gapsIn } from '../../crdts/clock.ts';
 
-/** Runs of events that are gone, in one message. More may cost more time than their few bytes show. */
+/** Runs of removed dots per message. Decoding time depends on the runs, and few bytes can encode many. */
 export const GONE_RUNS_MAX = 250_000;
 
 /** Lengths are safe integers. */
 const LENGTH_BITS_MAX = 53;
-/** After so many answers new ones count as much as all before: half of them are forgotten. */
+/** After this many answers the counts are halved, so that recent answers weigh more. */
 const ANSWERS_MAX = 250;
-/** What stands for certain, in the odds. */
+/** The integer that represents probability 1. */
 const CERTAIN = 65_536;
 
-/** Codes one answer after the other. `ofYes`: how likely yes is, of `CERTAIN`. `answer`: what to write; who reads gets what was written. */
+/**
+ * Encodes or decodes one answer. `ofYes` is the probability of yes, out of `CERTAIN`. The encoder writes and returns
+ * `answer`. The decoder ignores it and returns the decoded answer.
+ */
 interface Coder {
   code(ofYes: number, answer: boolean): boolean;
 }
 
-/** How often the answer was yes, and how often there was one. Both begin with a little of each. */
+/** Adaptive probability of yes for one question. The counts start with a small prior for each answer. */
 class Odds {
   #yes = 0.4;
   #all = 0.8;
@@ -45,21 +51,21 @@ class Odds {
   }
 }
 
-/** Lengths of one kind. They are 0 or more. */
+/** The model for one kind of run length. Lengths are 0 or more. */
 class Lengths {
   readonly #isLonger = Array.from({ length: LENGTH_BITS_MAX }, () => new Odds());
   readonly #isInUpperHalf = Array.from({ length: LENGTH_BITS_MAX }, () => new Odds());
 
-  /** The length that was coded: `length`, or, for who reads, the next one. */
+  /** Encodes and returns `length`, or decodes and returns the next length. */
   code(coder: Coder, length: number): number {
     const wanted = length + 1;
     let bits = 0;
     while ((this.#isLonger[bits] as Odds).code(coder, wanted >= 2 ** (bits + 1)))
-      if (++bits === LENGTH_BITS_MAX) throw malformed('a message names more than there is');
+      if (++bits === LENGTH_BITS_MAX) throw malformed('removed dots exceed their scope');
     let coded = 1;
     for (let bit = bits - 1; bit >= 0; bit--) {
       const answer = Math.floor(wanted / 2 ** bit) % 2 === 1;
-      // Within a half all are about as likely.
+      // After the first bit, both values are about equally likely.
       const isFirst = bit === bits - 1;
       const isUpper = isFirst
         ? (this.#isInUpperHalf[bits] as Odds).code(coder, answer)
@@ -70,7 +76,7 @@ class Lengths {
   }
 }
 
-/** What of `seen` is not in `held`; null: that is more than one message may say. */
+/** Encodes the dots of `seen` that are not in `held`. Returns null if they do not fit one message. */
 export function packGone(seen: Clock, held: Clock): Uint8Array | null {
   const runs: number[] = [];
   let position = 0;
@@ -90,14 +96,14 @@ export function packGone(seen: Clock, held: Clock): Uint8Array | null {
   return packer.finish();
 }
 
-/** What `packGone` was told that is gone. Throws `Malformed`. */
+/** Decodes the output of `packGone` and returns the removed dots. Throws `Malformed`. */
 export function readGone(seen: Clock, reader: Reader): Clock {
   const gone = new Clock();
   const count = reader.varint();
-  if (count > GONE_RUNS_MAX) throw malformed('a message names too much at once');
+  if (count > GONE_RUNS_MAX) throw malformed('too many removed dots');
   const unpacker = new Unpacker(reader);
   const kinds = [new Lengths(), new Lengths()] as const;
-  // Of the run that is read: events before its next one, and in it.
+  // For the current run: the live dots still to skip before it, and the removed dots left in it.
   let before = 0;
   let left = 0;
   let runs = 0;
@@ -117,11 +123,13 @@ export function readGone(seen: Clock, reader: Reader): Clock {
       next += taken;
     }
   });
-  if (left > 0 || runs < count) throw malformed('a message names more than there is');
+  if (left > 0 || runs < count) throw malformed('removed dots exceed their scope');
   return gone;
 }
 
-/** The range that is left for what is still to come; each answer takes its part of it. Bytes that are settled leave it. */
+/**
+ * The arithmetic encoder. Each answer narrows the range from low to high. A leading byte is written once it is fixed.
+ */
 class Packer implements Coder {
   readonly #writer = new Writer();
   #low = 0;
@@ -143,7 +151,7 @@ class Packer implements Coder {
     return answer;
   }
 
-  /** Behind the end who reads finds zeros: so one byte settles the rest, if any is needed. */
+  /** The decoder reads zeros past the end, so at most one more byte is needed. */
   finish(): Uint8Array {
     if (this.#low > 0) this.#writer.byte((this.#low >>> 24) + 1);
     return this.#writer.finish();

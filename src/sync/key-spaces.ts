@@ -1,27 +1,27 @@
 /**
- * What is stored, by the letter with which its key begins: all there is. (How a key goes on is told at the head of
- * crdts/engine.ts, and where the others are written.)
+ * Every kind of stored key, by its first letter. The rest of each key is described in the header of crdts/engine.ts, or
+ * in the module that writes it.
  *
- * One list, so that nothing is added unseen: `verify` finds keys of no known kind, the simulator's disks refuse them, and of
- * each kind a release keeps an example that is read for ever (docs/guides/UPGRADING.md). A letter is never used again for something
- * else: an older build would take the one for the other.
+ * A single list ensures that no kind is added unnoticed: `verify` reports keys of an unknown kind, the simulator's
+ * disks refuse them, and each release keeps an example of every kind that later releases must read
+ * (docs/guides/UPGRADING.md). A letter is never reused, because an older build would misread the new data.
  */
 export const KEY_SPACES: Readonly<Record<string, string>> = {
   r: 'records',
-  i: 'the dot index, by groups',
-  d: 'of the dot index, what is in no group',
-  g: 'ghosts',
-  x: 'times to live',
+  i: 'the dot index, grouped entries',
+  d: 'the dot index, ungrouped entries',
+  g: 'tombstones',
+  x: 'expiry times',
   e: 'rows without dots',
-  s: 'shared residue',
-  u: 'the union of all residue',
-  h: 'the state of a leaf: which keys it is to hold, and which of its writes no member has',
-  w: 'what was seen of some paths before a leaf came to hold others',
+  s: 'shared causal contexts',
+  u: 'the union of all causal contexts',
+  h: "a leaf's state: the keys that it should hold, and its writes that no member has",
+  w: 'the clocks of the prefixes that a leaf held before it added others',
   c: 'the clock',
-  f: 'the floors',
-  k: 'the fingerprint, and what it lacks where a value is damaged',
-  m: 'the identity, of all shards',
-  p: 'removals of much that are under way',
+  f: 'the GC watermarks',
+  k: 'the fingerprint, and its deficit while a value is corrupt',
+  m: 'the node identity, shared by all shards',
+  p: 'bulk removals in progress',
   j: 'the journal',
   J: 'the journal, by path',
 };

@@ -1,11 +1,16 @@
 /**
- * How much a leaf may claim to have seen. A clock costs its sender two bytes an interval, and nobody can tell events that are
- * still to come from events that never were: what this member lacks of a leaf's clock stays with the records that the leaf
- * brings, as residue, until a round of somebody contains it. Of invented events none ever does.
+ * Limits how much a leaf may claim to have seen.
  *
- * So a leaf's clocks are limited, and so is the residue that it can cause: beside much of it a leaf brings only little more. An
- * honest leaf is stopped where it has seen far more than this member: one that was away, and will have caught up when the leaf
- * tries again. Weakness: a cluster of more runs than `RESIDUE_INTERVALS_MAX` of which a leaf alone is left cannot take it back.
+ * A clock costs its sender only two bytes per interval, and a member cannot distinguish events that have yet to arrive
+ * from invented ones. The part of a leaf's clock that the member lacks is stored as causal context on the leaf's
+ * records until an anti-entropy round delivers those events. Invented events are never delivered.
+ *
+ * This module therefore limits the size of a leaf's clocks and the causal context that a leaf can create. When much is
+ * already stored, a leaf may add only a little. An honest leaf hits the limit only if it has seen far more than this
+ * member. Such a member was offline, and will have caught up when the leaf retries.
+ *
+ * Limitation: a cluster with more process runs than `CAUSAL_CONTEXT_INTERVALS_MAX` cannot be restored from a leaf
+ * alone.
  */
 import type { Clock } from '../../crdts/clock.ts';
 import type { Actor } from '../../crdts/dot.ts';
@@ -15,35 +20,35 @@ import type { SentRecord } from '../../crdts/record.ts';
 import { decodeClock, type Link } from './link.ts';
 
 /**
- * The whole clock of a leaf, told once on a link. While its first sync goes on it has a gap for each event of other keys, two bytes
- * or more: of two million, and to take in as many lasts a second.
+ * Size of a leaf's whole clock, which is sent once per link. During the leaf's first sync, it has a gap of at least two
+ * bytes for each event on other keys. This allows two million gaps, which take a second to process.
  */
 const WHOLE_CLOCK_BYTES_MAX = 4 * 1024 * 1024;
-/** Any other clock: 45,000 runs of nodes. */
+/** Size of any other clock from a leaf: enough for 45,000 process runs. */
 export const LEAF_CLOCK_BYTES_MAX = 512 * 1024;
 /**
- * Intervals of one actor in it. Joining them with others may take the square of their number: of so many, some 20 ms. An
- * honest leaf needs as many where it lists what it still holds (`ALIVE_DOTS`, and what it lost meanwhile: round.ts).
+ * Intervals per actor in such a clock. Joining can take quadratic time: about 20 ms at this limit. An honest leaf needs
+ * this many to list its live dots (`ALIVE_DOTS` plus the dots removed meanwhile; see round.ts).
  */
 const ACTOR_INTERVALS_MAX = 20_000;
 /**
- * Residue to which a leaf may add, about 11 bytes an interval: all of it is written again whenever some of it changes. Also
- * what a leaf may have seen that this member has not.
+ * Intervals of stored causal context up to which a leaf may add more. Each takes about 11 bytes, and any change
+ * rewrites all of them. It also limits how far a leaf's clock may be ahead of this member's.
  */
 const CAUSAL_CONTEXT_INTERVALS_MAX = 10_000;
-/** What a round of a leaf tells of piece by piece is in the end its clock: so many runs without gaps are in the largest. */
+/** The scopes of a leaf's round add up to its clock. The largest allowed clock holds this many runs without gaps. */
 const SCOPES_INTERVALS_MAX = LEAF_CLOCK_BYTES_MAX / 10;
-/** What a leaf's records may always have: events that were under way when it moved from one member to the next. */
+/** Always allowed on a leaf's records, for the events that were in flight when it switched members. */
 const CAUSAL_CONTEXT_INTERVALS_FREE = 100;
 
 /**
- * Gaps between what this member has seen and what its leaves have, of all of them: 16 bytes each for as long as the links last, and some
- * 60 more while a round goes on. One leaf alone never has as many. Each has some for free.
+ * Total gaps between this member's clock and those of its leaves. Each costs 16 bytes while its link is open, and about
+ * 60 more during a round. A single leaf never has this many. A leaf with at most `GAPS_FREE` gaps is always accepted.
  */
 const GAPS_MAX = 2_500_000;
 const GAPS_FREE = 20_000;
 
-/** A clock that the peer has sent. Throws `ClockTooLarge` for one that no leaf has. */
+/** Decodes a clock from the peer. Throws `ClockTooLarge` if it exceeds the limits for a leaf. */
 export function readClock({ rights }: Link, bytes: Uint8Array): Clock {
   if (rights === null) return decodeClock(bytes);
   if (bytes.length > LEAF_CLOCK_BYTES_MAX) throw clockTooLarge();
@@ -58,18 +63,18 @@ export function readClock({ rights }: Link, bytes: Uint8Array): Clock {
   return clock;
 }
 
-/** The clock of the peer, as it is when the link begins. Throws `ClockTooLarge`. */
+/** Decodes the whole clock that the peer sends when the link opens. Throws `ClockTooLarge`. */
 export function readWholeClock({ rights }: Link, bytes: Uint8Array): Clock {
   if (rights !== null && bytes.length > WHOLE_CLOCK_BYTES_MAX) throw clockTooLarge();
   return decodeClock(bytes);
 }
 
-/** The peer has told of its clock. Throws `ClockTooLarge` when a leaf has seen too much that is unknown here. */
+/** Call after the peer advertises dots. Throws `ClockTooLarge` if a leaf is too far ahead of this member. */
 export function checkAhead({ rights, peer }: Link): void {
   if (rights !== null && peer.ahead.intervalCount > CAUSAL_CONTEXT_INTERVALS_MAX) throw clockTooLarge();
 }
 
-/** The peer has told of its whole clock. Throws `ClockTooLarge` when those of all leaves are too much together. */
+/** Call after the peer sends its whole clock. Throws `ClockTooLarge` if all leaves together have too many gaps. */
 export function checkGaps(link: Link, links: Iterable<Link>): void {
   if (link.rights === null || gapsOf(link) <= GAPS_FREE) return;
   let count = 0;
@@ -79,12 +84,12 @@ export function checkGaps(link: Link, links: Iterable<Link>): void {
 
 const gapsOf = ({ peer }: Link): number => peer.ahead.intervalCount + peer.behind.intervalCount;
 
-/** `scopes`: of what a leaf has said by now in this round what is alive. Throws `ClockTooLarge` for more than its clock can have. */
+/** Throws `ClockTooLarge` if the scopes that a leaf has listed in this round are larger than its clock can be. */
 export function checkScopes(scopes: Clock): void {
   if (scopes.intervalCount > SCOPES_INTERVALS_MAX) throw clockTooLarge();
 }
 
-/** Before a leaf's records are taken. Throws `ClockTooLarge` when too much residue would come of them. */
+/** Call before applying a leaf's records. Throws `ClockTooLarge` if they would create too much causal context. */
 export function checkCausalContext(engine: Engine, { peer }: Link, records: readonly SentRecord[]): void {
   const causalContext = peer.ahead.clone();
   for (const record of records) {
@@ -98,4 +103,4 @@ export function checkCausalContext(engine: Engine, { peer }: Link, records: read
 }
 
 const clockTooLarge = (): HearsayError =>
-  new HearsayError('ClockTooLarge', 'a leaf has seen more that is unknown here than a member takes: try again later');
+  new HearsayError('ClockTooLarge', 'The leaf is too far ahead of this member. Try again later.');

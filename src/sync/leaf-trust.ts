@@ -1,13 +1,14 @@
 /**
- * What this replica believes of what a leaf sends in a stream.
+ * Validates the sync stream from a leaf.
  *
- * A leaf may be anybody's, and its clock is true for its prefixes alone. What it may do is decided in cluster/grants.ts, how much
- * it may claim to have seen in leaf-clocks.ts. Here is what follows for each message.
+ * A leaf is untrusted, and its clock is valid only for its prefixes. cluster/grants.ts decides what it may do, and
+ * leaf-clocks.ts limits how much it may claim to have seen. This module applies those rules to each message.
  *
- * ⚑ leaf-ahead: a round of a leaf that is below its floors completes only when my clock contains all that the leaf had seen, but for its own
- *   events; or when no other member could bring more. The leaf has forgotten its ghosts, since a member said that all members had
- *   them: so I am one that this member did not know of. What they removed, and only its path could tell, may come to me from
- *   others that nobody knew of; if my clock had the deletes by then, it would stay.
+ * ⚑ leaf-ahead: a leaf's round whose target is below the leaf's GC watermarks completes only if the local clock
+ * contains everything the leaf had seen from other writers, or if no other member can deliver more. The leaf dropped
+ * its tombstones because a member reported that all members had them, so that member did not know of this node. Other
+ * unknown members may still send the deleted dots here. If the local clock already contained the deletes, those dots
+ * would never be removed.
  */
 import { Clock } from '../../crdts/clock.ts';
 import type { Actor } from '../../crdts/dot.ts';
@@ -23,11 +24,11 @@ import type { Link } from './link.ts';
 import type { Trust } from './trust.ts';
 
 /**
- * Dots of a record to which a leaf may still add: a join compares each with each, and so many take half a second. A counter has
- * one for each run of a process that added to it.
+ * Dots per record up to which a leaf may add more. A join compares every pair, which takes half a second at this limit.
+ * A counter has one dot for each process run that added to it.
  */
 const LEAF_RECORD_DOTS_MAX = 20_000;
-/** Payloads of such a record: whoever reads it has all of them in memory, and version 0.1.0 sends it as one message. */
+/** Total payload of such a record. A reader holds all of it in memory, and version 0.1.0 sends it as one message. */
 const LEAF_RECORD_BYTES_MAX = MESSAGE_BYTES_MAX / 2;
 /** Dots read from the index at a time. */
 const WALK_DOTS = 2_000;
@@ -37,7 +38,7 @@ export class LeafTrust implements Trust {
   readonly #core: Core;
   readonly #link: Link;
   readonly #rights: LeafRights;
-  /** What the leaf had seen of others, and I had not, when its round began. */
+  /** Events of other writers that the leaf had seen and this node had not when the leaf's round began. */
   #offered = new Clock();
 
   constructor(core: Core, link: Link, rights: LeafRights) {
@@ -50,7 +51,7 @@ export class LeafTrust implements Trust {
     return !this.#isTooLarge(record) && this.#rights.mayKeep(record.path);
   }
 
-  /** Whether a record would be larger with this than a leaf may make it. What the leaf has replaced does not count. */
+  /** Whether the joined record would exceed the limits for a leaf. Dots that the leaf has replaced do not count. */
   #isTooLarge({ path, entries }: SentRecord): boolean {
     const { peer } = this.#link;
     if (entries.length > LEAF_RECORD_DOTS_MAX) return true;
@@ -77,7 +78,8 @@ export class LeafTrust implements Trust {
     const others = operations.length === 0 ? records : records.filter((record) => !isOperation(record));
     engine.receive(others, peer, peer.ahead);
     if (operations.length === 0) return;
-    // ⚑ leaf-names: a leaf is sent no operations of others: by its whole clock, or residue, it would make members forget them.
+    // ⚑ leaf-names: a leaf is not sent other nodes' operation records. Joining with its whole clock or its causal
+    // context would remove them from the members.
     const bare = operations.map(({ path, entries }) => ({ path, entries, causalContext: null }));
     engine.receive(bare, this.#rights.ownIn(peer), this.#rights.ownOf(peer.ahead));
   }
@@ -88,7 +90,9 @@ export class LeafTrust implements Trust {
     this.#offered = ahead.minus(this.#rights.ownOf(ahead));
   }
 
-  /** What a leaf has made up is not kept. What it knows and I do not is asked about once it is here. */
+  /**
+   * Ignores dots unknown here, which the leaf may have invented. If they arrive later, the leaf is asked about them.
+   */
   scopeOf(scope: Clock): Clock {
     return scope.intersect(this.#core.engine.clock);
   }
@@ -111,12 +115,14 @@ export class LeafTrust implements Trust {
     return this.#link.isHeldThere(path) && this.#rights.maySpeakOf(path);
   }
 
-  /** ⚑ leaf-range: only a member's word: a leaf knows of its prefixes alone, and is asked nothing. */
+  /** ⚑ leaf-range: only members answer reads. A leaf knows only its own prefixes and is never asked. */
   checkAnswer(): void {
-    throw notPermitted('an answer to what it was not asked');
+    throw notPermitted('an unrequested answer');
   }
 
-  /** Of a leaf, those of its own actors: by now its node record is here, which says who they are. */
+  /**
+   * Keeps only the watermarks of the leaf's own actors. Its node record, which lists them, has arrived by this point.
+   */
   watermarksOf(watermarks: Clock): Clock {
     const { earlyWatermarks } = this.#link;
     if (earlyWatermarks !== null) watermarks.addAll(earlyWatermarks);
@@ -134,20 +140,23 @@ export class LeafTrust implements Trust {
     return true;
   }
 
-  /** ⚑ leaf-ahead: true when the leaf has dropped ghosts that I lack, and events that they may have replaced can still come to me. */
+  /**
+   * ⚑ leaf-ahead: true if the leaf dropped tombstones that this node lacks, and the dots they deleted may still arrive.
+   */
   #isAhead(target: Clock, isSlow: boolean): boolean {
     if (!isBelow(target, this.#core.engine.watermarks)) return false;
-    // If it is not slow, the leaf believes that an earlier round was completed, and says nothing of what is dead.
+    // If this is not a full round, the leaf assumes that an earlier round completed and does not list its live dots.
     return !isSlow || this.#canMoreCome(target);
   }
 
-  /** The leaf has seen more than I have, and others than the leaf may bring it. */
+  /** Whether the leaf has seen events that this node lacks and another node may still deliver. */
   #canMoreCome(target: Clock): boolean {
     const { peer } = this.#link;
     if (peer.ahead.minus(this.#rights.ownOf(peer.ahead)).isEmpty) return false;
     const { identity } = this.#core;
     if (!isEstablished(identity.self)) return true;
-    // One that is not met holds up nobody: if the leaf's ghosts were forgotten with its word, it brings the deletes with what they removed.
+    // A member that has not connected does not block the round. If it had confirmed the leaf's tombstones, it will
+    // deliver the deletes together with the dots that they removed.
     for (const node of identity.members()) {
       const clock = node === identity.node ? undefined : this.#core.clockOf(node);
       if (clock !== undefined && !clock.ahead.intersect(target).isEmpty) return true;

@@ -1,14 +1,18 @@
 /**
- * A link: what one replica knows of one connection, and the queue of what it says on it.
+ * A link: one replica's state for one connection, and its send queue.
  *
- *     hello ──their hello──▶ comparing ──their clock is known──▶ ready ──▶ closed
+ *     hello ──peer's hello──▶ comparing ──peer's clock is known──▶ ready ──▶ closed
  *
- * The queue keeps two promises. Nothing leaves before all that was in the store when it was said is durable: each message
- * carries the number of the batch it waits for. And order: what is said later never overtakes, since a message means
- * something only with all that was told before it (a record's coverage is the clock as told so far). Heartbeats and
- * acknowledgements of parts tell nothing about data, and do overtake.
+ * The queue gives two guarantees:
+ * - Durability: a message is sent only when everything in the store at the time it was queued is durable. Each message
+ *   records the number of the batch that it waits for.
+ * - Order: no message overtakes an earlier one, because its meaning depends on them. For example, a record's coverage
+ *   is the clock as advertised so far.
  *
- * A message that is longer than a frame is cut into parts as it leaves. On a link with a leaf, pacer.ts sets the frame size.
+ * Heartbeats and acknowledgements of parts say nothing about data, so they bypass the queue.
+ *
+ * A message longer than a frame is split into parts when it is sent. On a link with a leaf, pacer.ts sets the frame
+ * size.
  */
 import type { Effect, LinkId, Now, PresenceWord, Role } from '../protocol/terms.ts';
 import { Reader, Writer } from '../../crdts/bytes.ts';
@@ -25,45 +29,53 @@ import { Pacer } from './pacer.ts';
 import { PeerClock } from './peer-clock.ts';
 
 /**
- * A clock in a message. It costs two bytes for each gap, and some hundred to take in. A member that is in the middle of its first sync has a
- * gap wherever an event was replaced by a later one: of four million.
+ * Size of a clock in a message. Each gap costs two bytes on the wire and some hundred to decode. During its first sync,
+ * a member has a gap for every overwritten event. This allows four million gaps.
  */
 export const CLOCK_BYTES_MAX = 8 * 1024 * 1024;
 
-/** Room for the head of a part, so that it fits into a frame. */
+/** Space reserved in a frame for the header of a part. */
 const PART_HEAD_BYTES = 64;
-/** Authors whose newest presence waits for a slow line. That of further ones is dropped; they repeat it. */
+/**
+ * Authors whose latest presence update may wait for a slow connection. Other updates are dropped; authors repeat them.
+ */
 const HELD_PRESENCE_MAX = 256;
-/** Each byte received extends the time for comparing clocks by this much: 8 kbit/s is enough for a clock of any size. */
+/**
+ * Each byte received extends the time for comparing clocks by this much: 8 kbit/s is enough for a clock of any size.
+ */
 const COMPARING_MS_PER_BYTE = 1;
-/** An acknowledgement is never sent in parts: of my clock it tells so many intervals, of 25 bytes at worst. More go before it. */
+/**
+ * Clock intervals per acknowledgement, at most 25 bytes each. An acknowledgement is never split into parts, so a larger
+ * clock goes in a separate message before it.
+ */
 const ACK_INTERVALS_MAX = 2_000;
 
 /**
- * Of either kind, for all peers. While more is queued, leaves are sent nothing further: there may be hundreds, each may be anybody's, and what
- * one does not take stays in this member's memory. Less: large values reach many leaves one after the other.
+ * Limit on each field of `Backlog`, summed over all links. Above it, nothing more is queued for leaves: there may be
+ * hundreds, they are untrusted, and what they do not read stays in this member's memory. With a lower limit, large
+ * values would reach many leaves one after another.
  */
 export const BACKLOG_BYTES_MAX = 64 * 1024 * 1024;
-/** A message, or a question, costs so much besides its bytes. */
+/** Memory overhead of a queued message or an open request. */
 const WAITING_BYTES = 200;
 /**
- * Messages that wait for one peer, without parts: data keeps to a window, so this is what else there is to say while a large record is under
- * way. Of a leaf's own questions it could be any amount.
+ * Bytes queued for one peer, excluding messages larger than a frame. The window already bounds data, so this bounds the
+ * other messages that wait behind a large record. Without it, a leaf's requests could grow the queue indefinitely.
  */
 const QUEUE_BYTES_MAX = { leaf: 1024 * 1024, member: 16 * 1024 * 1024 } as const;
-/** A leaf that has taken no part for so long, while one waits for it, is not worth the memory. */
+/** A leaf that acknowledges no outstanding part for this long is disconnected to free the memory. */
 const STANDSTILL_MS = 3 * 60_000;
 
-/** In bytes, of one link or of all together. */
+/** Memory in bytes held for one link, or for all links. */
 export interface Backlog {
-  /** Messages that wait to leave. */
+  /** Messages waiting to be sent. */
   queued: number;
-  /** Questions that wait for an answer. */
+  /** Requests waiting for an answer. */
   asked: number;
 }
 
 interface Queued {
-  /** null: the acknowledgement beside it, which is encoded when it leaves. */
+  /** Null for an acknowledgement (`ack`), which is encoded only when it is sent. */
   readonly bytes: Uint8Array | null;
   readonly ack: Acknowledgement | null;
   /** Waits until this batch is durable. */
@@ -73,10 +85,10 @@ interface Queued {
   readonly isData: boolean;
 }
 
-/** Several in a row that wait for the same batch become one. */
+/** Consecutive acknowledgements that wait for the same batch are merged. */
 interface Acknowledgement {
   readonly number: number;
-  /** What had been taken in by then, in bytes. */
+  /** The value of `Link.taken` when it was queued. */
   taken: number;
   readonly shard: number;
   upTo: number;
@@ -90,13 +102,13 @@ export interface Said {
   readonly bytes: number;
 }
 
-/** What the peer said of itself. */
+/** What the peer reported in its hello. */
 export interface PeerInfo {
   readonly node: string;
   readonly name: string;
   readonly role: Role;
   readonly nonce: string;
-  /** Path prefixes; null: everything. */
+  /** The path prefixes that the peer holds, or null if it holds everything. */
   readonly interests: readonly string[] | null;
   /** See `Hello.readsGone`. */
   readonly readsGone: boolean;
@@ -108,33 +120,38 @@ export class Link {
   readonly id: LinkId;
   state: LinkState = 'hello';
   info: PeerInfo | null = null;
-  /** The actor that the peer writes under in this run; null before its first write. */
+  /** The peer's actor in its current run. Null before its first write. */
   actor: Actor | null = null;
   readonly peer: PeerClock;
-  /** What our hello said of our cluster. */
+  /** What this side's hello said about its cluster. */
   introduction: ClusterWord = { cluster: null, isLone: false };
-  /** The peer has asked its question, so it has a clock of mine to add to: from here on it may be sent data. */
+  /**
+   * The peer has sent its request to compare clocks. It has a base for this side's clock updates, so it may be sent
+   * data.
+   */
   isAsked = false;
-  /** Dots that I have learned and not told this peer, nor had from it. */
+  /** Dots in the local clock that were neither advertised to this peer nor received from it. */
   readonly unadvertised = new Clock();
   readonly unadvertisedWatermarks = new Clock();
-  /** What it was told last of whom I hear (linked.ts). */
+  /** The list of reachable members last advertised to this peer (linked.ts). */
   advertisedLinked = '';
 
-  /** What the peer has proven before its hello; null: nothing was asked for. */
+  /** The credentials that the peer proved before its hello. Null if none were required. */
   readonly proven: Proven | null;
-  /** What the peer may do, when it is a leaf. */
+  /** The peer's permissions, if it is a leaf. */
   rights: LeafRights | null = null;
-  /** Floors that a leaf told before it was known which actors are its own. */
+  /** GC watermarks that a leaf sent before its actors were known. */
   earlyWatermarks: Clock | null = null;
-  /** Of a leaf: events of others that it has seen, and that its last round has not brought. They have to come from members. */
+  /**
+   * For a leaf: other writers' events that it has seen but its last round did not deliver. Members must supply them.
+   */
   notToCome: Clock | null = null;
-  /** The last message of the peer of which something was refused. */
+  /** The number of the peer's last message that was refused in whole or in part. */
   refused = 0;
-  /** Bytes of records taken in from the peer, and of those that were acknowledged. */
+  /** Bytes of records received from the peer. `#acknowledged` counts those that were acknowledged. */
   taken = 0;
   #acknowledged = 0;
-  /** What became of it is known to those who watch its peer. */
+  /** The components that track the peer were notified of this link. */
   isMet = false;
 
   openedMs: number;
@@ -143,7 +160,7 @@ export class Link {
   checkMs: number;
   advertisedMs: number;
   skewMs: number | null = null;
-  /** What the peer's wall clock is ahead of my monotonic one, as it said last. */
+  /** The peer's last reported wall clock minus the local monotonic clock. */
   wallAheadMs = Number.NaN;
   bytesSent = 0;
   bytesReceived = 0;
@@ -152,27 +169,30 @@ export class Link {
   #said = 0;
   #sent = 0;
   #heard = 0;
-  /** Sizes of the parts that are under way, in order, and of all together. */
+  /** Sizes of the parts in flight, oldest first, and their sum. */
   readonly #parts: number[] = [];
   #partBytes = 0;
-  /** How much of the first message in the queue has left as parts. */
+  /** Bytes of the first queued message that were already sent as parts. */
   #cutBytes = 0;
   readonly #role: Role;
-  /** null between members, and before the peer's hello. */
+  /** Null between members, and before the peer's hello. */
   #pacer: Pacer | null = null;
   readonly #heldPresence = new Map<string, PresenceWord>();
-  /** When the window of parts was last seen to move. */
+  /** When the peer last acknowledged a part, or had none outstanding. */
   #movedMs: number;
   #arrivedCount = 0;
   #movedCount = 0;
   readonly #backlog: Backlog = { queued: 0, asked: 0 };
-  /** Of what is queued, messages of at most `FRAME_BYTES_MAX`. */
+  /** Queued bytes, counting only messages of at most `FRAME_BYTES_MAX`. */
   #queueBytes = 0;
   readonly #all: Backlog;
   readonly #effects: Effect[];
   readonly #mayTell: (path: string) => boolean;
 
-  /** `mayTell`: of which paths this side may send records. `all`: the backlog of all links, this one included. `role`: of this side. */
+  /**
+   * `mayTell` selects the paths whose records this side may send. `all` is the backlog of all links, including this
+   * one. `role` is the role of this side.
+   */
   constructor(
     id: LinkId,
     mine: Clock,
@@ -198,12 +218,12 @@ export class Link {
     this.advertisedMs = nowMs;
   }
 
-  /** What the peer has and this side lacks, as far as it is the peer that will bring it. */
+  /** The dots that this side lacks and expects this peer to deliver. */
   get toCome(): Clock {
     return this.notToCome === null ? this.peer.ahead : this.peer.ahead.minus(this.notToCome);
   }
 
-  /** The peer says what its wall clock shows. */
+  /** Records the wall clock that the peer reported. */
   heardTime(wallMs: number, now: Now): void {
     this.skewMs = wallMs - now.wallMs;
     this.wallAheadMs = wallMs - now.monoMs;
@@ -214,17 +234,20 @@ export class Link {
     return this.state === 'ready' && this.isAsked;
   }
 
-  /** When the link is closed unless it is ready. Only the time for the hello is fixed: a large clock takes long on a slow line. */
+  /**
+   * The deadline for becoming ready. After the hello it grows with the bytes received, because a large clock takes long
+   * on a slow connection.
+   */
   readyByMs(silenceMs: number): number {
     return this.openedMs + silenceMs + (this.state === 'hello' ? 0 : COMPARING_MS_PER_BYTE * this.bytesReceived);
   }
 
-  /** Bytes of data that may be in flight, and as many again of parts. */
+  /** Bytes of data that may be in flight. Parts have a separate window of the same size. */
   get windowBytes(): number {
     return this.#pacer?.windowBytes ?? WINDOW_BYTES_MAX;
   }
 
-  /** Whether `bytes` more may leave. The last frame may exceed a paced window: a window that is never filled would never grow. */
+  /** Whether `bytes` more may be sent. The last frame may exceed a paced window, which grows only when it is filled. */
   fitsWindow(flightBytes: number, bytes: number): boolean {
     return flightBytes < this.windowBytes && flightBytes + bytes <= WINDOW_BYTES_MAX;
   }
@@ -233,12 +256,12 @@ export class Link {
     return this.#pacer?.frameBytes ?? FRAME_BYTES_MAX;
   }
 
-  /** The most that the records of one frame take, unless it is a single record. The rest is for the clock sent with them. */
+  /** Bytes of records per frame; a single record may exceed this. The rest of the frame is for the clock. */
   get recordsBytes(): number {
     return this.frameBytes - (this.frameBytes >> 4);
   }
 
-  /** Whether a record of that path may go to the peer. */
+  /** Whether a record at this path may be sent to the peer. */
   wants(path: string): boolean {
     return this.#mayTell(path) && this.isHeldThere(path) && (this.rights?.mayRead(path) ?? true);
   }
@@ -250,8 +273,10 @@ export class Link {
   }
 
   /**
-   * Of the paths with `start` <= path < `end`, the ranges that the peer may ask about; an empty one when there are none. ⚑ leaf-range: an answer names paths where its pages
-   * end, also of records that are not sent: so a leaf is answered about the keys under its prefixes alone.
+   * Restricts the range `start` <= path < `end` to what the peer may ask about. Returns one empty range if nothing
+   * remains.
+   * ⚑ leaf-range: an answer reveals the paths at which its pages end, even of records that are not sent. A leaf
+   * therefore gets answers only for keys under its prefixes.
    */
   askable(start: Path, end: Path): { start: Path; end: Path }[] {
     if (this.rights === null) return [{ start, end }];
@@ -264,7 +289,7 @@ export class Link {
     return asked.length > 0 ? asked : [{ start, end: start }];
   }
 
-  /** Queues a message that may leave once `batch` is durable. `isData`: the peer will acknowledge it. */
+  /** Queues a message to be sent once `batch` is durable. `isData` means that the peer will acknowledge it. */
   say(message: Message, batch: number, isData = false): Said {
     const number = ++this.#said;
     const bytes = encodeMessage(message, number);
@@ -272,14 +297,17 @@ export class Link {
     return { number, bytes: bytes.length };
   }
 
-  /** False when a message was lost or repeated before this one: then nothing on this link can be trusted any more. */
+  /** Checks the sequence number. Returns false if a message was lost or repeated, which makes the link unusable. */
   isNext(number: number): boolean {
     if (number === 0) return true;
     this.#heard++;
     return number === this.#heard;
   }
 
-  /** All messages up to number `upTo` are taken in, and durable with `batch`; refused: something of that last one was not. */
+  /**
+   * Acknowledges all messages up to `upTo` once `batch` is durable. `refused` means that message `upTo` was refused in
+   * whole or in part.
+   */
   acknowledge(shard: number, upTo: number, refused: boolean, batch: number): void {
     const advertisedCount = this.unadvertised.intervalCount + (this.#queue.at(-1)?.ack?.told.intervalCount ?? 0);
     if (advertisedCount > ACK_INTERVALS_MAX) this.sayUnadvertised(shard, batch);
@@ -298,7 +326,7 @@ export class Link {
     this.unadvertised.clear();
   }
 
-  /** Bytes of records that were taken in from the peer, and wait for the disk here. */
+  /** Bytes of records received from the peer that are not yet durable here. */
   get unacknowledged(): number {
     return this.taken - this.#acknowledged;
   }
@@ -315,7 +343,7 @@ export class Link {
     if (length <= FRAME_BYTES_MAX) this.#queueBytes += change;
   }
 
-  /** The peer has asked something that takes `bytes` until it is answered. */
+  /** Accounts for a request from the peer that occupies `bytes` until it is answered. */
   asked(bytes: number): void {
     this.#change('asked', bytes + WAITING_BYTES);
   }
@@ -330,25 +358,25 @@ export class Link {
     this.#all[what] += bytes;
   }
 
-  /** Nobody waits for anything on this link any more. */
+  /** Marks the link as closed and releases its share of the total backlog. */
   close(): void {
     for (const what of ['queued', 'asked'] as const) this.#change(what, -this.#backlog[what]);
     this.state = 'closed';
   }
 
-  /** Whether more may be queued for the peer, beside the window that its data keeps to. */
+  /** Whether the memory limits allow queueing more for the peer. The send window is checked separately. */
   get hasRoom(): boolean {
-    // Answers to questions, as long as a large record is under way.
+    // Answers to requests accumulate while a large record is being sent.
     if (this.#queueBytes > 2 * WINDOW_BYTES_MAX) return false;
     return this.rights === null || this.#all.queued <= BACKLOG_BYTES_MAX;
   }
 
-  /** Whether it may ask as much as it likes. */
+  /** Whether the peer may open the full number of requests. */
   get mayAsk(): boolean {
     return this.rights === null || this.#all.asked <= BACKLOG_BYTES_MAX;
   }
 
-  /** The peer takes less than it brings about. */
+  /** Whether the peer is a slow consumer: its send queue is over the limit, or it is a leaf that has stalled. */
   isClogged(nowMs: number): boolean {
     if (this.#queueBytes > QUEUE_BYTES_MAX[this.rights === null ? 'member' : 'leaf']) return true;
     if (this.#parts.length === 0 || this.#arrivedCount !== this.#movedCount) {
@@ -358,12 +386,12 @@ export class Link {
     return this.rights !== null && nowMs - this.#movedMs >= STANDSTILL_MS;
   }
 
-  /** Sends at once, past the queue: only what tells nothing about data. */
+  /** Sends a message immediately, bypassing the queue. Use it only for messages that say nothing about data. */
   sayNow(message: Message): void {
     if (this.state !== 'closed') this.#send(encodeMessage(message));
   }
 
-  /** Sends presence past the queue. While the line is busy, only the newest word of each `author` is kept. */
+  /** Sends presence, bypassing the queue. While the connection is busy, only the latest update per `author` is kept. */
   sayPresence(author: string, word: PresenceWord, nowMs: number): void {
     const held = this.#heldPresence;
     if (held.size < HELD_PRESENCE_MAX || held.has(author)) held.set(author, word);
@@ -377,15 +405,17 @@ export class Link {
       this.#heldPresence.delete(author);
       const bytes = encodeMessage({ ...word, type: 'presence' });
       pacer?.sentPresence(bytes.length);
-      // Every peer confirms a part, so a message in one part frees the allowance. Inside another message, its next part does that.
+      // Every peer acknowledges parts, so sending this as a single part frees the presence allowance. If another
+      // message is being sent in parts, its next part does that instead.
       if (pacer !== null && pacer.presenceLoad >= 0.5 && this.#cutBytes === 0) this.#sendPart(bytes, true, nowMs);
       else this.#send(bytes);
     }
   }
 
-  /** Lets go what may go, now that all batches up to `durable` are on disk. */
+  /** Sends the queued messages that are ready. All batches up to `durable` are on disk. */
   pump(durable: number, nowMs: number): void {
-    // Not before the peer's hello: it would confirm a part of this side's hello before its own has left.
+    // Pace only after the peer's hello. Otherwise the peer would acknowledge a part of this side's hello before sending
+    // its own.
     if (this.info !== null && (this.#role === 'leaf' || this.info.role === 'leaf')) this.#pacer ??= new Pacer();
     if (this.#heldPresence.size > 0) this.#pumpPresence(nowMs);
     let sent = 0;
@@ -406,7 +436,7 @@ export class Link {
     if (sent > 0) for (const queued of this.#queue.splice(0, sent)) this.#weigh(queued, -1);
   }
 
-  /** Sends further parts of the first message in the queue, as far as the window allows. True when the last one has left. */
+  /** Sends more parts of the first queued message, as the window allows. Returns true once the last part is sent. */
   #sendInParts(bytes: Uint8Array, nowMs: number): boolean {
     while (this.#cutBytes < bytes.length) {
       const part = bytes.subarray(this.#cutBytes, this.#cutBytes + this.frameBytes - PART_HEAD_BYTES);
@@ -427,8 +457,9 @@ export class Link {
   }
 
   /**
-   * The first part that was under way has arrived. ⚑ sent-size: its size is what was sent, whatever the peer counts: a few bytes of difference
-   * with each part would close the window in the end.
+   * Handles the acknowledgement of the oldest part in flight.
+   * ⚑ sent-size: this frees the size that was sent, not the size that the peer reports. A few bytes of difference per
+   * part would eventually close the window.
    */
   partArrived(): void {
     this.#partBytes -= this.#parts.shift() ?? 0;
@@ -436,18 +467,18 @@ export class Link {
     this.#pacer?.partArrived(this.heardMs);
   }
 
-  /** The peer has just confirmed all messages up to that number. */
+  /** Records that the peer has received all messages up to `upTo`. */
   arrived(upTo: number): void {
     this.#pacer?.arrived(upTo, this.heardMs);
   }
 
-  /** A heartbeat: overtakes what waits, and tells how much was sent before it. */
+  /** Sends a heartbeat. It bypasses the queue and carries the number of the last message sent. */
   beat(wallMs: number, suspected: readonly string[]): void {
     const suspects = writeIds(suspected, SUSPECTS_MAX);
     this.sayNow({ type: 'beat', wallMs: Math.max(0, Math.floor(wallMs)), sent: this.#sent, suspects });
   }
 
-  /** False when what the peer had sent before its heartbeat is not what has arrived. */
+  /** Returns false if the number in the peer's heartbeat differs from the number of messages received. */
   hasHeardAll(sent: number): boolean {
     return sent === this.#heard;
   }
@@ -461,12 +492,12 @@ export class Link {
     this.#effects.push({ type: 'send', link: this.id, bytes });
   }
 
-  /** Tells the peer what it was not told of my clock, if there is anything. */
+  /** Advertises the unadvertised dots to the peer, if there are any. */
   sayUnadvertised(shard: number, batch: number, nowMs = this.advertisedMs): void {
     if (!this.unadvertised.isEmpty) this.say({ type: 'told', shard, told: this.takeUnadvertised(nowMs) }, batch);
   }
 
-  /** What was learned since this was last asked, encoded; it counts as told from now on. */
+  /** Returns the unadvertised dots, encoded, and marks them as advertised. */
   takeUnadvertised(nowMs: number): Uint8Array {
     this.advertisedMs = nowMs;
     return this.#take(this.unadvertised);
@@ -489,17 +520,17 @@ const lesser = (a: Path, b: Path): Path => (a < b ? a : b);
 
 const writer = new Writer();
 
-/** A clock as messages carry it: nothing at all for an empty one. */
+/** Encodes a clock for a message. An empty clock takes zero bytes. */
 export function encodeClock(clock: Clock): Uint8Array {
   if (clock.isEmpty) return new Uint8Array(0);
   clock.write(writer.reset());
   return writer.finish();
 }
 
-/** Throws `Malformed`, `ClockTooLarge`. */
+/** Decodes a clock from a message. Throws `Malformed` or `ClockTooLarge`. */
 export function decodeClock(bytes: Uint8Array): Clock {
   if (bytes.length > CLOCK_BYTES_MAX)
-    throw new HearsayError('ClockTooLarge', 'a peer has a clock with more gaps than are taken in', {
+    throw new HearsayError('ClockTooLarge', "The peer's clock has too many gaps.", {
       limit: CLOCK_BYTES_MAX,
     });
   return bytes.length === 0 ? new Clock() : Clock.read(new Reader(bytes));

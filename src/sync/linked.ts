@@ -1,13 +1,14 @@
 /**
- * A node that does not hear all members tells those that it does hear who these are. So they know what to pass on to it (second-hop.ts).
+ * A node that cannot reach every member sends the list of members that it can reach to each of them. They use it to
+ * decide what to forward (second-hop.ts).
  *
- * Only changes are told, and a link begins with "all": in a full mesh nothing is said.
+ * Only changes are sent, and a new link assumes "all members", so a full mesh sends nothing.
  */
 import { writeIds } from '../protocol/ids.ts';
 import { LINKED_MAX } from '../protocol/messages.ts';
 import type { Core } from './core.ts';
 
-/** `suspects` are not heard: a link outlives a cable that was cut by many seconds. */
+/** `suspects` count as unreachable, because a link stays open for many seconds after the network fails. */
 export function tellLinked({ links, identity }: Core, suspects: readonly string[]): void {
   const withMembers = [...links.values()].filter((link) => link.isReady && link.info?.role === 'member');
   const heard = withMembers.map((link) => link.info?.node as string).filter((node) => !suspects.includes(node));

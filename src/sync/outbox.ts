@@ -1,15 +1,16 @@
 /**
- * What is under way to one peer: messages with data, from the moment they are queued until the peer has them on disk.
+ * Tracks the data messages in flight to one peer, from when they are queued until the peer has them on disk.
  *
- *     send ──▶ in flight, and its bytes take room in the window ──arrived──▶ that room is free again
- *                                                              └──acknowledged──▶ gone, and the peer's clock has what it carried
+ *     send ──▶ in flight, occupies the window ──arrived──▶ window space is freed
+ *                                             └──acknowledged──▶ removed; the peer's clock has its dots
  *
- * Without a window a slow peer would pile up frames here that are out of date by the time they leave. Always true: no message
- * begins that the window has no room for, and a record that is too large for one message goes in portions.
+ * Without a window, frames for a slow peer would pile up here and be stale when sent. Invariant: a message is started
+ * only if the window has room. A record too large for one message is sent in portions.
  *
- * ⚑ one-instant: records are read, and my clock told, in one synchronous step per frame.
+ * ⚑ one-instant: for each frame, the records are read and the local clock is advertised in one synchronous step.
  *
- * What is sent, and why, others decide: pushes (sender.ts), rounds (round.ts), answers to reads (answers.ts).
+ * Other modules decide what to send: pushes (sender.ts), anti-entropy rounds (round.ts) and answers to reads
+ * (answers.ts).
  */
 import { Writer } from '../../crdts/bytes.ts';
 import { documentsAt } from '../../crdts/chunk-path.ts';
@@ -22,16 +23,16 @@ import type { Core } from './core.ts';
 import { BACKLOG_BYTES_MAX, type Link } from './link.ts';
 import { sizeOf } from './sizes.ts';
 
-/** Payloads of one record in a message: well below what a peer takes (`MESSAGE_BYTES_MAX`), with whatever is told beside them. */
+/** Payload bytes of one record per message. It is well below `MESSAGE_BYTES_MAX` to leave room for the metadata. */
 const PORTION_BYTES_MAX = MESSAGE_BYTES_MAX / 4;
 
 /**
- * Not acknowledged, though it has arrived: what it carried is remembered here until then. With less, a peer whose disk takes its time for a sync is
- * sent nothing meanwhile. With many peers it is less for each.
+ * Bytes that may be unacknowledged, including those that have arrived. Their dots are tracked here until then. With a
+ * lower limit, sending would stall during a slow fsync on the peer. With many peers, each gets less.
  */
 const HELD_BYTES_MAX = 2 * 2 ** 20;
 
-/** One for all peers: what is written is put into a message, and that is encoded, within one synchronous step. */
+/** Shared by all peers. This is safe because each message is written and encoded in one synchronous step. */
 const writer = new Writer();
 
 /** A message with data that is not acknowledged yet. */
@@ -40,24 +41,26 @@ interface InFlight {
   readonly bytes: number;
   hasArrived: boolean;
   readonly isPush: boolean;
-  /** What its acknowledgement says of the peer's clock: it has these dots, and, if this completes a round, the round's target. */
+  /**
+   * Once the message is acknowledged, the peer's clock contains `dots`, and `target` if the message completes a round.
+   */
   readonly dots: Clock;
   target: Clock | null;
 }
 
 export class Outbox {
-  /** Dots that are under way. */
+  /** The dots in flight. */
   readonly dots = new Clock();
   readonly #core: Core;
   readonly #link: Link;
   readonly #onSent: (path: Path) => void;
   readonly #flight: InFlight[] = [];
-  /** On their way, and not acknowledged. */
+  /** Bytes that have not arrived yet. `#heldBytes` counts those that are not acknowledged yet. */
   #bytes = 0;
   #heldBytes = 0;
   #acked = 0;
 
-  /** `onSent`: a record went out, as it is now. */
+  /** `onSent` is called with the path of each record whose current state was sent. */
   constructor(core: Core, link: Link, onSent: (path: Path) => void) {
     this.#core = core;
     this.#link = link;
@@ -84,12 +87,15 @@ export class Outbox {
     return this.#acked;
   }
 
-  /** The peer has that dot, or is about to. */
+  /** Whether the peer has the dot, or the dot is in flight. */
   willHave({ actor, n }: Entry): boolean {
     return this.#link.peer.has(actor, n) || this.dots.has(actor, n);
   }
 
-  /** The record as it is now; payloads only of dots that the peer has not acknowledged, ghosts only if it has never had them. */
+  /**
+   * The record's current state for sending. Dots that the peer already has lose their payload, or are left out if they
+   * are tombstones.
+   */
   recordOf(path: Path, row: Row): SentRecord {
     const { peer } = this.#link;
     let entries: Entry[] = [];
@@ -100,14 +106,15 @@ export class Outbox {
     return { path, entries, causalContext: this.#core.engine.causalContextOf(row, path) };
   }
 
-  /** ⚑ one-instant: called in the same synchronous step in which the records were read. */
+  /** ⚑ one-instant: call this in the same synchronous step in which the records were read. */
   sendRecords(records: readonly SentRecord[], nowMs: number, isPush = false): void {
     for (const portion of portionsOf(this.#withDocuments(records))) this.#sendPortion(portion, nowMs, isPush);
   }
 
   /**
-   * ⚑ document-whole: of a document, all that the peer lacks goes with one of its records. A chunk that was replaced would be gone there before
-   * the one that has its text. What is under way goes once more: it may be refused.
+   * ⚑ document-whole: a record of a document is sent with every other record of it that the peer lacks. Otherwise the
+   * peer could remove a replaced chunk before it has the replacement. Records in flight are sent again, because the
+   * peer may refuse them.
    */
   #withDocuments(records: readonly SentRecord[]): readonly SentRecord[] {
     const places = new Set<Path>();
@@ -123,14 +130,14 @@ export class Outbox {
           if (!all.has(path) && !row.entries.every(({ actor, n }) => this.#link.peer.has(actor, n)))
             all.set(path, this.recordOf(path, row));
       } catch (error) {
-        // Of what the disk has damaged nobody can be told.
+        // Corrupt records cannot be sent.
         if (!isCorruptionError(error)) throw error;
       }
     }
     return [...all.values()];
   }
 
-  /** Whether the peer lacks anything beside these records, for all that it has acknowledged. */
+  /** Whether the peer lacks more than these records, judging by its acknowledgements. */
   #isMoreMissing(records: readonly SentRecord[]): boolean {
     let sent = 0;
     for (const { entries } of records) for (const { kind } of entries) if (kind !== 'omitted') sent++;
@@ -149,31 +156,32 @@ export class Outbox {
     for (const { path } of records) this.#onSent(path);
   }
 
-  /** Records to be copied whatever the clocks say, after a guard alarm. */
+  /** Sends records that the peer must copy regardless of the clocks, after a consistency guard alarm. */
   sendCopies(records: readonly SentRecord[]): void {
     writeRecords(writer.reset(), records);
     this.send({ type: 'copies', shard: this.#core.engine.shard, records: writer.view() });
   }
 
-  /** `target`: what the peer's clock contains once it has acknowledged this. */
+  /** Sends a data message. Once the peer acknowledges it, the peer's clock contains `target`. */
   send(message: Message, target: Clock | null = null): void {
     this.#say(message, new Clock(), false, target);
   }
 
   #say(message: Message, dots: Clock, isPush: boolean, target: Clock | null): void {
     const said = this.#link.say(message, this.#core.batch(), true);
-    // Of a message in parts, the parts have a window of their own.
+    // A message sent in parts counts as one frame here, because parts have their own window.
     const bytes = Math.min(said.bytes, FRAME_BYTES_MAX);
     this.#bytes += bytes;
     this.#heldBytes += bytes;
     this.#flight.push({ number: said.number, bytes, hasArrived: false, isPush, dots, target });
   }
 
-  /** All up to that number has been taken in there, and is not durable yet. */
+  /** The peer has applied all messages up to `upTo`, but they are not durable yet. */
   arrived(upTo: number): void {
     this.#link.arrived(upTo);
     for (const message of this.#flight) {
-      // Until it is acknowledged, the next edit of a document would carry all of it again (document-whole): minutes on a slow line.
+      // A message larger than the window keeps its space until it is acknowledged. Otherwise the next edit of a
+      // document would send all of it again (document-whole), which takes minutes on a slow connection.
       if (message.number > upTo || message.bytes > this.#link.windowBytes) break;
       this.#land(message);
     }
@@ -185,8 +193,8 @@ export class Outbox {
   }
 
   /**
-   * All up to that number is durable there: returns what that was. `isRefused`: something of that message itself was not taken; it
-   * implies nothing, and is left out.
+   * Removes and returns the messages up to `upTo`, which are durable on the peer. If `isRefused`, the peer refused at
+   * least part of message `upTo`, so that message is not returned.
    */
   acknowledged(upTo: number, isRefused: boolean): readonly Readonly<InFlight>[] {
     this.#acked = upTo;
@@ -204,18 +212,19 @@ export class Outbox {
     return arrived;
   }
 
-  /** Nothing that is under way completes a round. */
+  /** Prevents the messages in flight from completing a round. */
   forgetTargets(): void {
     for (const message of this.#flight) message.target = null;
   }
 }
 
-/** A literal, not a spread: V8 builds spreads with overwritten fields through slow transitions, microseconds each. */
+/** Uses a literal because V8 takes microseconds to build a spread with overwritten fields. */
 const omitted = ({ actor, n, time }: Entry): Entry => ({ actor, n, time, kind: 'omitted', expires: 0, body: NO_BYTES });
 
 /**
- * What goes in one message each: mostly all of it. Of a record that is too large for one, each portion has the payloads of some
- * dots. ⚑ omitted: it names the others as omitted: the receiver concludes nothing about them, and gets them with the next.
+ * Splits records into portions of one message each; usually there is one. A record too large for one message is split,
+ * and each portion carries the payloads of some of its dots.
+ * ⚑ omitted: a portion marks the other dots as omitted, so the receiver concludes nothing about them until they arrive.
  */
 function portionsOf(records: readonly SentRecord[]): (readonly SentRecord[])[] {
   if (records.reduce((sum, record) => sum + sizeOf(record), 0) <= PORTION_BYTES_MAX) return [records];
@@ -233,7 +242,7 @@ function portionsOfOne(record: SentRecord): (readonly SentRecord[])[] {
   });
 }
 
-/** Side by side, each no larger than a message may be, or alone. */
+/** Groups consecutive items up to `PORTION_BYTES_MAX`. A larger item gets its own group. */
 function groupsOf<Each>(all: readonly Each[], sizeOfEach: (each: Each) => number): Each[][] {
   let group: Each[] = [];
   const groups = [group];

@@ -1,12 +1,12 @@
 /**
  * Sizes the send window and the frames of a link with a leaf to the speed of the line.
  *
- * A browser reports only whole WebSocket messages. At 16 kbit/s a 64 KiB frame takes 33 s, which a page cannot tell from silence,
- * and a 256 KiB window delays every acknowledgement and cursor behind it by two minutes.
+ * A browser reports only whole WebSocket messages. At 16 kbit/s a 64 KiB frame takes 33 s, which a page cannot tell
+ * from silence, and a 256 KiB window delays every acknowledgement and cursor behind it by two minutes.
  *
- * Each confirmation is a sample: `bytes` were in flight, and took `delayMs`. The window becomes what the line delivers at that
- * rate in one round trip plus `QUEUE_MS`. Example: 16 KiB confirmed after 8.2 s with a round trip of 5 s give a window of 14 KiB,
- * and frames of 3.5 KiB. A fast line reaches the full window after two round trips.
+ * Each confirmation is a sample: `bytes` were in flight, and took `delayMs`. The window becomes what the line delivers
+ * at that rate in one round trip plus `QUEUE_MS`. Example: 16 KiB confirmed after 8.2 s with a round trip of 5 s give a
+ * window of 14 KiB, and frames of 3.5 KiB. A fast line reaches the full window after two round trips.
  *
  * Limit: a slow disk at the peer, or a queue in the other direction, looks like a slow line until the next fast sample.
  */
@@ -18,24 +18,28 @@ const WINDOW_BYTES_MIN = 8 * 1024;
 const PACED_FRAME_BYTES_MAX = 16 * 1024;
 /** Below this round trip, frames grow to their full size: small ones cost a quarter more CPU time for large values. */
 const LAN_ROUND_TRIP_MS = 20;
-/** How long data may queue on the line. Less: pauses of the peer shrink the window. More: small messages wait longer. */
+/**
+ * How long data may queue on the line. Less: pauses of the peer shrink the window. More: small messages wait longer.
+ */
 const QUEUE_MS = 2_000;
 /** A longer delay counts as queueing, even if no shorter one was seen. */
 const ROUND_TRIP_MS_MAX = 6_000;
-/** Per sample. A short burst says little about a rate: traffic shapers let it pass at once. */
+/**
+ * Maximum growth factor per sample. A short burst says little about the rate, because traffic shapers let it through.
+ */
 const GROWTH_MAX = 4;
-/** Of the window. More: edits wait longer behind cursors. Less: cursors move in larger steps. */
+/** The share of the window for presence. More: edits wait longer behind cursors. Less: cursors move in larger steps. */
 const PRESENCE_SHARE = 1 / 8;
 
 interface Sent {
   /** The message's number; 0 for a part. */
   readonly number: number;
   readonly sentMs: number;
-  /** Data and presence in flight when it left, its own bytes included. */
+  /** Bytes of data and presence in flight when it was sent, including its own. */
   readonly flightBytes: number;
   /** The window that would have been just large enough for that. */
   readonly usedBytes: number;
-  /** The totals of data and presence when it had left. */
+  /** The running totals of data and presence after it was sent. */
   readonly dataBytes: number;
   readonly presenceBytes: number;
 }
@@ -56,12 +60,12 @@ export class Pacer {
     return this.#roundTripMs < LAN_ROUND_TRIP_MS ? bytes : Math.min(bytes, PACED_FRAME_BYTES_MAX);
   }
 
-  /** The share of its allowance that unconfirmed presence takes; 1 or more: none may be sent. */
+  /** The fraction of its allowance that unconfirmed presence uses. At 1 or more, no presence may be sent. */
   get presenceLoad(): number {
     return (this.#presenceBytes - this.#confirmedPresenceBytes) / (PRESENCE_SHARE * this.windowBytes);
   }
 
-  /** A frame that the peer will confirm has left. `number`: 0 for a part. */
+  /** Records a sent frame that the peer will confirm. `number` is 0 for a part. */
   sent(number: number, bytes: number, sentMs: number): void {
     const dataBytes = (this.#dataBytes += bytes);
     const data = dataBytes - this.#confirmedDataBytes;

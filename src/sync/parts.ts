@@ -1,35 +1,38 @@
 /**
- * Messages that arrive in parts, put together: of all links, since what they hold together is what memory is made of.
+ * Reassembles messages that arrive in parts. One instance serves all links, so that it can bound their total memory.
  *
- * An honest peer has `WINDOW_BYTES_MAX` of parts under way, and sends the next when one is acknowledged. So room is a matter
- * of patience, and nobody has to be turned away for it:
+ * An honest peer keeps at most `WINDOW_BYTES_MAX` of parts in flight. Delaying acknowledgements therefore applies
+ * backpressure, and no peer has to be rejected for lack of memory:
  *
- *     together up to PARTS_BYTES_MAX:   each part is acknowledged as it arrives
- *     beyond:                           one link has its turn, a member's before a leaf's; the others' parts are
- *                                       acknowledged when a message has become whole, or its link is gone
+ *     total up to PARTS_BYTES_MAX:   each part is acknowledged when it arrives
+ *     above that:                    only one link has the turn, members before leaves; the other links'
+ *                                    parts are acknowledged when a message completes or its link closes
  *
- * Always true: what is kept is never more than `PARTS_BYTES_MAX`, one whole message, and a window for each link. A part has
- * something in it, a message in parts has no parts in it, and before the hello it is no longer than a hello can be.
+ * Invariant: the buffers hold at most `PARTS_BYTES_MAX`, plus one whole message, plus one window per link. Parts are
+ * not empty and not nested. Before the hello, a message is limited to the maximum size of a hello.
  *
- * Whoever has the turn and does not come to an end loses its link once others have waited for `TURN_MS`.
+ * The link that has the turn is closed if it keeps others waiting for `TURN_MS`.
  */
 import { malformed, Writer } from '../../crdts/bytes.ts';
 import { HearsayError } from '../../crdts/error.ts';
 import { FRAME_BYTES_MAX, MESSAGE_BYTES_MAX, type Part, WINDOW_BYTES_MAX } from '../protocol/messages.ts';
 import type { Link } from './link.ts';
 
-/** Less: large records of several peers arrive one after the other sooner. More: that much more memory. */
+/** With less, large records from several peers are serialised sooner. More uses more memory. */
 export const PARTS_BYTES_MAX = MESSAGE_BYTES_MAX;
 
-/** The hello of a leaf with as many prefixes as there may be, each of the longest, is half of it. */
+/** Twice the size of a leaf's hello with the maximum number of prefixes, each of maximum length. */
 const HELLO_BYTES_MAX = 256 * 1024;
 
-/** For the longest message that is 9 Mbit/s. Shorter: slow links fail where many are busy; longer: one that stands still holds up others. */
+/**
+ * The largest message needs 9 Mbit/s to meet this. Shorter: slow links fail under load. Longer: a stalled link blocks
+ * the others for longer.
+ */
 export const TURN_MS = 60_000;
 
 interface Incoming {
   readonly writer: Writer;
-  /** Sizes of parts that have arrived and are not acknowledged, as frames. */
+  /** Frame sizes of the parts that have arrived but are not acknowledged. */
   waiting: number[];
   waitingBytes: number;
 }
@@ -41,24 +44,24 @@ export class Parts {
   #turn: Link | null = null;
   #turnMs = 0;
 
-  /** What is kept of unfinished messages, in bytes. */
+  /** Bytes buffered for unfinished messages. */
   get bytes(): number {
     return this.#bytes;
   }
 
   /**
-   * Takes a part, `frameBytes` long on the wire. The whole message when this was its last one: valid until it is read, which is at once.
-   * Throws `Malformed` and `MessageTooLarge`.
+   * Adds a part whose frame was `frameBytes` long. Returns the whole message after its last part, otherwise null. The
+   * caller must read the message immediately. Throws `Malformed` or `MessageTooLarge`.
    */
   take(link: Link, { bytes, isLast }: Part, frameBytes: number, nowMs: number): Uint8Array | null {
-    if (bytes.length === 0) throw malformed('a part with nothing in it');
+    if (bytes.length === 0) throw malformed('empty message part');
     const incoming = this.#incoming.get(link) ?? { writer: new Writer(), waiting: [], waitingBytes: 0 };
     this.#incoming.set(link, incoming);
     const limit = link.state === 'hello' ? HELLO_BYTES_MAX : MESSAGE_BYTES_MAX;
     if (incoming.writer.length + bytes.length > limit)
-      throw new HearsayError('MessageTooLarge', 'a message in parts is too large', { limit });
+      throw new HearsayError('MessageTooLarge', 'A multi-part message is too large.', { limit });
     if (incoming.waitingBytes + bytes.length > WINDOW_BYTES_MAX + FRAME_BYTES_MAX)
-      throw malformed('parts that were not waited for');
+      throw malformed('parts exceed the send window');
     incoming.writer.bytes(bytes);
     this.#bytes += bytes.length;
     incoming.waiting.push(frameBytes);
@@ -72,7 +75,7 @@ export class Parts {
     return null;
   }
 
-  /** Nothing more will come of its message. */
+  /** Releases the link's buffer: no more parts of its message will arrive. */
   closed(link: Link, nowMs: number): void {
     const incoming = this.#incoming.get(link);
     if (incoming === undefined) return;
@@ -97,7 +100,7 @@ export class Parts {
     return first;
   }
 
-  /** The link that others have waited for too long; null when there is none. */
+  /** Returns the link that has kept others waiting for too long, or null. */
   late(nowMs: number): Link | null {
     if (this.#turn === null || nowMs - this.#turnMs < TURN_MS) return null;
     for (const [link, { waiting }] of this.#incoming) if (link !== this.#turn && waiting.length > 0) return this.#turn;
@@ -105,7 +108,7 @@ export class Parts {
   }
 }
 
-/** One by one, as they were sent. */
+/** Acknowledges each waiting part separately, in order. */
 function acknowledge(link: Link, incoming: Incoming): void {
   for (const byteCount of incoming.waiting) link.sayNow({ type: 'part-ack', byteCount });
   incoming.waiting = [];

@@ -1,11 +1,12 @@
 /**
- * The records of a leaf that holds some keys of many, in the order of their paths.
+ * Scans the records under a leaf's prefixes in path order, as an alternative to walking the dot index.
  *
- * A page that is opened anew lacks all that was ever written, and little of it lies under its prefixes. To look up each event would take a member more than a
- * second for each million; this takes what lies there. The same holds for what is still alive of all that the page has seen.
+ * A newly opened page lacks every event ever written, but few of them are under its prefixes. Looking up each event
+ * takes a member over a second per million, while this scan reads only the records under the prefixes. It also serves
+ * to list which of the dots that the page has seen are still live.
  *
- * Weakness: a record that has vanished from the disk without a trace is missed by who follows the index (`rowOf`), and not here. The scrub finds it
- * (src/repair/guard.ts).
+ * Limitation: the index walk detects a record that has vanished from the disk (`rowOf`), but this scan does not. The
+ * scrub finds such records (src/repair/guard.ts).
  */
 import { type Clock, dotCountOf } from '../../crdts/clock.ts';
 import type { Engine } from '../../crdts/engine.ts';
@@ -13,9 +14,9 @@ import { endOfPrefix, type Path } from '../../crdts/path.ts';
 import type { Row, SentRecord } from '../../crdts/record.ts';
 import { sizeOf } from './sizes.ts';
 
-/** So many records are counted to find out whether there are few: some 5 ms. Their names go into one message. */
+/** The most records counted to decide whether there are few: about 5 ms. Their dots fit into one message. */
 const FEW_ROWS = 4_096;
-/** To read a record that the leaf has takes as long as to look up some events. */
+/** Reading one record takes as long as looking up this many dots. */
 const DOTS_A_ROW = 4;
 
 const ROWS_AT_ONCE = 64;
@@ -38,12 +39,12 @@ export class PathOrder {
     this.#prefixes = prefixes.toSorted();
   }
 
-  /** Whether this takes less time than to look up all of `dots`. */
+  /** Whether the scan is faster than looking up all of `dots`. */
   isShorter(dots: Clock): boolean {
     return 2 * dotCountOf(dots) >= dotCountOf(this.#engine.clock) || this.isShort(dots);
   }
 
-  /** Whether there are few records, beside so many dots. */
+  /** Whether there are few records compared with the number of `dots`. */
   isShort(dots: Clock): boolean {
     const most = Math.min(FEW_ROWS, dotCountOf(dots) / DOTS_A_ROW);
     if (most < 1) return false;
@@ -57,12 +58,15 @@ export class PathOrder {
     this.#at = '';
   }
 
-  /** Whether the path is still to be read. */
+  /** Whether the scan has yet to reach the path. */
   isAhead(path: Path): boolean {
     return path >= this.#at;
   }
 
-  /** The next records for one frame that hold dots of `wanted`, as `recordOf` makes them; null: none is to be sent. `isOver`: those were all. */
+  /**
+   * Returns the next frame of records that hold dots of `wanted`. `recordOf` builds each record, or returns null to
+   * skip it. `isOver` is true when the scan has finished.
+   */
   frame(
     looksMax: number,
     bytesMax: number,
@@ -91,14 +95,14 @@ export class PathOrder {
     return { records, lookCount: looksMax, isOver: false };
   }
 
-  /** Adds to `held` what the next records hold of `seen`. */
+  /** Reads the next records and adds their dots that are in `seen` to `held`. */
   addHeld(looksMax: number, seen: Clock, held: Clock): Omit<Frame, 'records'> {
     const rows = this.#take(looksMax);
     for (const [, { entries }] of rows) for (const { actor, n } of entries) if (seen.has(actor, n)) held.add(actor, n);
     return { lookCount: rows.length, isOver: rows.length < looksMax };
   }
 
-  /** The next records, at most `limit`; fewer: that was all. */
+  /** Returns the next `limit` records, or fewer at the end of the scan. */
   #take(limit: number): readonly (readonly [Path, Row])[] {
     const taken: (readonly [Path, Row])[] = [];
     for (; this.#prefix < this.#prefixes.length; this.#prefix++) {
@@ -112,7 +116,7 @@ export class PathOrder {
     return taken;
   }
 
-  /** That one was not sent, and comes again. */
+  /** Rewinds the scan to a record that was not sent. */
   #back(path: Path): void {
     this.#at = path;
     this.#prefix = Math.max(

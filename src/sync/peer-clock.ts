@@ -1,28 +1,28 @@
 /**
- * What a peer's clock contains, kept as its difference to mine.
+ * A peer's clock, stored as its difference from the local clock.
  *
- * Copies of whole clocks would cost, for every peer, an entry for each actor that ever was. The differences are what sync
- * works with anyway: `behind` is what rounds have to send, `ahead` is what they will bring and what residue is made of.
- * In sync both are empty, whatever the clocks have grown to.
+ * A full copy per peer would need an entry for every actor that ever existed. Sync works with the differences anyway:
+ * `behind` is what rounds must send, and `ahead` is what they will receive and what per-record causal context is built
+ * from. In sync, both are empty however large the clocks are.
  *
- * Always true: behind ⊆ mine, ahead ∩ mine = ∅; the peer's clock = (mine − behind) ∪ ahead, as far as it has told.
+ * Invariant: behind ⊆ mine and ahead ∩ mine = ∅. The peer's advertised clock is (mine − behind) ∪ ahead.
  */
 import { Clock, type DotSet, gapsIn } from '../../crdts/clock.ts';
 import type { Actor } from '../../crdts/dot.ts';
 
-/** With more gaps than these between its dots, `ahead` is not what residue is made of. */
+/** If `ahead` has more gaps than this, causal context is built from the peer's whole clock instead (see `cover`). */
 const AHEAD_GAPS_MAX = 64;
 
 export class PeerClock implements DotSet {
   readonly #mine: Clock;
-  /** Dots of mine that the peer lacks. */
+  /** Dots in the local clock that the peer lacks. */
   readonly behind = new Clock();
-  /** Dots of the peer that I lack. */
+  /** Dots in the peer's clock that the local clock lacks. */
   readonly ahead = new Clock();
   /** The peer's whole clock, while `ahead` has many gaps. */
   #cover: Clock | null = null;
 
-  /** Starts out equal to `mine`, which is watched, not copied: call `learned` whenever it grows. */
+  /** Starts out equal to `mine`, which is referenced and not copied. Call `learned` whenever `mine` grows. */
   constructor(mine: Clock) {
     this.#mine = mine;
   }
@@ -35,12 +35,12 @@ export class PeerClock implements DotSet {
     return this.behind.isEmpty && this.ahead.isEmpty;
   }
 
-  /** Of `noted`, which my clock contains, the peer lacks nothing. */
+  /** Whether the peer has every dot of `noted`, which must be a subset of the local clock. */
   hasAll(noted: Clock): boolean {
     return this.behind.intersect(noted).isEmpty;
   }
 
-  /** My clock has just come to contain these dots. */
+  /** Records that the local clock has gained these dots. */
   learned(actor: Actor, from: number, to: number): void {
     if (from < to) for (const gap of gapsIn(this.ahead, actor, from, to)) this.behind.add(actor, gap.from, gap.to);
     else if (!this.ahead.has(actor, from)) this.behind.add(actor, from);
@@ -52,7 +52,7 @@ export class PeerClock implements DotSet {
     this.ahead.removeAll(news);
   }
 
-  /** The peer's clock contains these dots, as is known from now on. */
+  /** Records that the peer's clock contains these dots. */
   gainedAll(clock: Clock): void {
     if (clock.isEmpty) return;
     this.ahead.addAll(clock.minus(this.#mine));
@@ -61,8 +61,9 @@ export class PeerClock implements DotSet {
   }
 
   /**
-   * All of `ahead`, and nothing that the peer lacks, in few intervals; to be read at once. Of its 1–9 I may have been sent 2, 4 and 6, since the
-   * others were replaced: `ahead` falls into a piece for each, and this stays 1–9.
+   * A subset of the peer's clock that contains all of `ahead` in few intervals. Read it immediately. Example: the peer
+   * has 1–9 and sent only 2, 4 and 6, because the others were overwritten. `ahead` is then fragmented, but this stays
+   * 1–9.
    */
   get cover(): Clock {
     const { ahead } = this;
@@ -77,14 +78,14 @@ export class PeerClock implements DotSet {
     return this.#cover.intervalCount < ahead.intervalCount ? this.#cover : ahead;
   }
 
-  /** The peer's clock is mine, as it is now. */
+  /** Sets the peer's clock to the current local clock. */
   replaceByMine(): void {
     this.#cover = null;
     this.behind.clear();
     this.ahead.clear();
   }
 
-  /** The peer's clock is exactly `entries` as far as actors for which `isMeant` are concerned. */
+  /** Sets the peer's clock to `entries` for the actors that `isMeant` selects. */
   replace(entries: Clock, isMeant: (actor: Actor) => boolean): void {
     this.#cover = null;
     for (const clock of [this.behind, this.ahead]) {

@@ -1,13 +1,13 @@
 /**
- * Word of who is there: small messages that everybody hears who holds the key that they are about, and that nobody stores. Cursors in a shared text,
- * names beside a list.
+ * Presence: small ephemeral updates about a key, such as cursors in a shared text. Every replica that holds the key
+ * receives them, and none stores them.
  *
- *     share ─▶ every link ─▶ there: new? ─▶ effect `presence`, and on to every other link
+ *     share ─▶ every link ─▶ receiver: is it new? ─▶ effect `presence`, and forward to every other link
  *
- * Who says something numbers it, so that a word which comes by two ways is told once, and an older one not after a newer. What is lost is lost:
- * whoever is there says so again and again, and is gone for others once they have not heard of it for a while (documents/presence.ts).
+ * Each author numbers its updates, so duplicates and outdated updates are dropped. Lost updates are not resent. Authors
+ * repeat their state periodically, and disappear for others after a period of silence (documents/presence.ts).
  *
- * ⚑ bounded: of each peer so much a second is taken, and a peer from whom nothing is heard is told nothing.
+ * ⚑ bounded: input from each peer is rate-limited, and nothing is sent to a silent peer.
  */
 import type { Effect, Now, PresenceWord } from '../protocol/terms.ts';
 import { toByteString } from '../../crdts/bytes.ts';
@@ -15,16 +15,16 @@ import type { Path } from '../../crdts/path.ts';
 import type { Core } from './core.ts';
 import type { Link } from './link.ts';
 
-/** Of one peer. A leaf speaks for its own users alone; a member hands on what it has heard of many. */
+/** Rate limit per peer. A leaf sends only its own users' updates, while a member forwards those of many. */
 const BYTES_A_SECOND = { leaf: 64 * 1024, member: 1024 * 1024 } as const;
-/** Of who said what last; beyond it, and after a while, it is forgotten, and a word may be told twice. */
+/** Size and age limits of the deduplication table. After an entry is evicted, an update may be delivered twice. */
 const KNOWN_MAX = 10_000;
 const KNOWN_MS = 60_000;
-/** In heartbeats: so long after its last message a peer gets nothing that it would have to make up for. */
+/** A peer that has been silent for this many heartbeats gets no updates, so that none pile up for it. */
 const SILENT_BEATS = 3;
 
 interface Taken {
-  /** Of the second that began then. */
+  /** Bytes received in the second that began at `sinceMs`. */
   bytes: number;
   sinceMs: number;
 }
@@ -32,7 +32,7 @@ interface Taken {
 export class Presence {
   readonly #core: Core;
   readonly #effect: (effect: Effect) => void;
-  /** The newest word of each who speaks of a key; the oldest first. */
+  /** The number of the latest update per author and key, oldest entry first. */
   readonly #known = new Map<string, { readonly number: number; readonly atMs: number }>();
   readonly #taken = new WeakMap<Link, Taken>();
 
@@ -41,7 +41,7 @@ export class Presence {
     this.#effect = effect;
   }
 
-  /** Tells all who hold its key. */
+  /** Sends an update to all peers that hold its key. */
   share(word: PresenceWord, now: Now): void {
     this.#isNew(word, now);
     this.#tell(word, null, now);
@@ -53,7 +53,7 @@ export class Presence {
     if (!isMeant || !this.#hasRoom(link, word, now)) return this.#core.count('presence: passed over');
     if (!this.#isNew(word, now)) return;
     this.#effect({ type: 'presence', word });
-    // Whoever has only this one member hears of it from here.
+    // Forward it, because some peers are connected only to this member.
     if (this.#core.role === 'member') this.#tell(word, link, now);
   }
 

@@ -1,19 +1,22 @@
 /**
- * The receiving half of a stream: takes records and rounds from one peer, and acknowledges them once they are durable.
+ * The receiving half of a sync stream. It applies records and anti-entropy rounds from one peer, and acknowledges them
+ * once they are durable.
  *
- *     no round ──begin──▶ open ──complete, all applied──▶ no round, my clock contains the target
- *                          │  └──complete, some dot of mine unaccounted for──▶ named, still open
- *                          └──something refused──▶ spoilt ──complete──▶ ignored, counted, the sender told
+ *     no round ──begin──▶ open ──complete, all applied──▶ no round; the local clock contains the target
+ *                          │  └──complete, local dots unaccounted for──▶ `named` is sent; still open
+ *                          └──a record is refused──▶ failed ──complete──▶ ignored, counted, reported to the sender
  *
- * ⚑ exact-push, residue: from records my clock gains exactly the dots received; what else they cover stays as residue (Engine.receive).
- * ⚑ complete-last: only a complete lets my clock become mine ∪ target, and only if every record of its round was applied.
- * ⚑ accounted: after a slow round, only if every dot I hold inside the target was sent in it or lay in a scope: a leaf may have
- *   brought such a dot meanwhile, and whether it still lives the sender has not said.
- * ⚑ dead-last: what is no longer alive goes when it completes, not before: until then my clock lacks the events that replaced it, and
- *   whoever else has an equal clock still holds it.
+ * ⚑ exact-push, residue: records add exactly the received dots to the local clock. The rest of their coverage is stored
+ * as per-record causal context (Engine.receive).
+ * ⚑ complete-last: only `complete` adds the target to the local clock, and only if every record of the round was
+ * applied.
+ * ⚑ accounted: a full round completes only if every dot of the target held here was sent in the round or was in a
+ * listed scope. A leaf may have delivered such a dot meanwhile, and the sender has not said whether it is still live.
+ * ⚑ dead-last: dead dots are removed only when the round completes. Until then the local clock lacks the events that
+ * replaced them, and other replicas with an equal clock still hold them.
  *
- * The target is what I lacked of the sender's clock when the round began; what I have come to know since does not matter.
- * How far the sender is believed is decided in trust.ts.
+ * The target is the part of the sender's clock that the local clock lacked when the round began. Later changes do not
+ * affect it. trust.ts decides how the sender's input is validated.
  */
 import { Reader, refuseUnless, toByteString } from '../../crdts/bytes.ts';
 import { checkRecord } from '../../crdts/check.ts';
@@ -39,22 +42,22 @@ import type { LeafTrust } from './leaf-trust.ts';
 import { MemberTrust, type Trust } from './trust.ts';
 import { checkWeight } from './weight.ts';
 
-/** Of a slow round, which dots were sent is remembered in this many intervals; what is beyond is asked about again. */
+/** Intervals used to remember the dots sent in a full round. The sender is asked again about dots beyond this limit. */
 const SENT_INTERVALS_MAX = 10_000;
-/** Actors of a leaf that a round is for: as many as its node record can name are far below. */
+/** Actors that a leaf's round may name. This is far more than its node record can list. */
 const ROUND_ACTORS_MAX = 65_536;
-/** Unaccounted dots named at a time. */
+/** Unaccounted dots per `named` message. */
 const NAMED_DOTS = 2_000;
 
-/** A frame or two. */
+/** An `arrived` message is sent after this many bytes: one or two frames. */
 const ARRIVED_BYTES = 60 * 1024;
-/** From all peers together: what was taken in and is not durable is in memory. */
+/** Limit on received data that is not durable yet, and so held in memory, for all peers together. */
 const AHEAD_BYTES_MAX = 16 * 2 ** 20;
 
 interface Round {
-  /** What I lacked of the sender's clock when it began. */
+  /** The part of the sender's clock that the local clock lacked when the round began. */
   readonly target: Clock;
-  /** When slow: the sender's whole clock then, the scopes listed so far, and the dots sent. */
+  /** The sender's whole clock at that time. Null unless this is a full round, which also tracks `scopes` and `sent`. */
   readonly whole: Clock | null;
   readonly scopes: Clock;
   /** Dots in these scopes that the sender did not list. */
@@ -63,17 +66,17 @@ interface Round {
   isSpoilt: boolean;
 }
 
-/** What the replica does around each batch of records that came in. */
+/** The replica's hooks around incoming records. */
 export interface Intake {
-  /** These records are about to be taken in. */
+  /** Called before the records are applied. */
   arriving(records: readonly SentRecord[]): void;
-  /** Runs `work` with this link as the source of what is learned: it need not be told of it. */
+  /** Runs `work` with this link as the source of new dots, so that they are not advertised back to it. */
   from(link: Link, work: () => void): void;
-  /** Records were taken in from this link: timestamps are noted, and a leaf's records go on to the others at once. */
+  /** Called after records from this link are applied, to note their timestamps and forward them. */
   taken(link: Link, records: readonly SentRecord[]): void;
-  /** A round of this link was completed: all that its peer had when it began is here. */
+  /** Called when a round completes: everything that the peer had at its start is here. */
   completed(link: Link): void;
-  /** The peer of this link has equal clocks and other contents, and these are some of its records. */
+  /** Called with records from a peer whose clock is equal but whose contents differ. */
   copied(link: Link, records: readonly SentRecord[]): void;
 }
 
@@ -81,17 +84,17 @@ export class Receiver {
   readonly #core: Core;
   readonly #link: Link;
   readonly #intake: Intake;
-  /** The message that is being taken in. */
+  /** The number of the message being processed. */
   #number = 0;
-  /** The last one before it that was not of records. */
+  /** The number of the last earlier message that was not of type `records`. */
   #before = 0;
-  /** Taken in since the peer was last told that something had arrived. */
+  /** Bytes received since the last `arrived` message. */
   #silentBytes = 0;
   #round: Round | null = null;
   readonly #leafTrust: typeof LeafTrust | null;
   #chosenTrust: Trust | null = null;
 
-  /** `leafTrust`: null where no leaf can be met. */
+  /** `leafTrust` is null if no leaf can connect to this node. */
   constructor(core: Core, link: Link, intake: Intake, leafTrust: typeof LeafTrust | null) {
     this.#core = core;
     this.#link = link;
@@ -103,7 +106,7 @@ export class Receiver {
     return this.#round !== null;
   }
 
-  /** Chosen when data comes: by then the peer has said who it is. */
+  /** Chosen on first use, when the peer's role is known. */
   get #trust(): Trust {
     const { rights } = this.#link;
     return (this.#chosenTrust ??=
@@ -112,7 +115,7 @@ export class Receiver {
         : new this.#leafTrust(this.#core, this.#link, rights));
   }
 
-  /** Takes in a message with data; `number` is its own on the link. */
+  /** Processes a data message. `number` is its sequence number on the link. */
   take(message: Records | Begin | Alive | AliveRange | Complete | Copies, number: number): void {
     this.#number = number;
     this.#take(message);
@@ -120,7 +123,10 @@ export class Receiver {
     else this.#before = number;
   }
 
-  /** Of much that comes at once, the peer is told before it is durable, so that it goes on. Not while the disk is far behind. */
+  /**
+   * During a bulk transfer, confirms arrival before the data is durable so that the peer keeps sending. Stops
+   * confirming while the disk is far behind.
+   */
   #tellArrived(bytes: number): void {
     const link = this.#link;
     link.taken += bytes;
@@ -154,11 +160,11 @@ export class Receiver {
     const all = readRecords(new Reader(message.records), PATH_BYTES_MAX);
     let good = all.filter((record) => this.#isGood(record));
     const isRefused = good.length < all.length;
-    // ⚑ document-whole: what is refused may be a part of it.
+    // ⚑ document-whole: the refused record may be part of a document.
     if (isRefused) good = good.filter(({ path }) => documentsAt(path) === null);
     this.#trust.checkRecords(good);
     this.#intake.arriving(good);
-    // A frame of which something is refused implies nothing, so the dots that were taken are told one by one.
+    // The peer concludes nothing from a partly refused frame, so the accepted dots must be advertised to it.
     if (isRefused) this.#trust.join(good);
     else this.#intake.from(this.#link, () => this.#trust.join(good));
     this.#intake.taken(this.#link, good);
@@ -195,7 +201,8 @@ export class Receiver {
       scopes: new Clock(),
       dead: new Clock(),
       sent: new Clock(),
-      // It skips what is under way in earlier messages, and the sender did not know yet that one of them was refused.
+      // The round skips dots in flight in earlier messages. It fails if one was refused and the sender did not know
+      // yet.
       isSpoilt: message.acked < this.#link.refused,
     };
     this.#acknowledge(false);
@@ -225,8 +232,9 @@ export class Receiver {
   }
 
   /**
-   * In answer to a read of mine. ⚑ answer-alive: it belongs to the records right before it. If one of those was refused, what
-   * replaced the dead would count as seen. Then this is refused too, and the read asks again.
+   * Applies the list of live dots in the answer to a read.
+   * ⚑ answer-alive: the list depends on the records sent just before it. If one of them was refused, the events that
+   * replaced the dead dots would wrongly count as seen. In that case the list is refused too, and the read retries.
    */
   #aliveRange({ start, end, scope, held, seen }: AliveRange): void {
     this.#trust.checkAnswer();
@@ -245,7 +253,8 @@ export class Receiver {
   #complete(message: Complete): void {
     const round = this.#round;
     const { engine } = this.#core;
-    // In any case: the sender counts its floors as told. Floors that are too high make rounds slow, and nothing worse.
+    // Always apply the GC watermarks, because the sender considers them advertised. Watermarks that are too high only
+    // cause extra full rounds.
     engine.raiseWatermarks(this.#trust.watermarksOf(readClock(this.#link, message.floors)));
     if (round === null || round.isSpoilt) {
       this.#core.count('round: complete ignored');
@@ -253,7 +262,7 @@ export class Receiver {
       return this.#acknowledge(true);
     }
     if (!this.#trust.mayComplete(round.target, round.whole !== null)) {
-      // ⚑ leaf-ahead: refused: the peer must not count these events as held here.
+      // ⚑ leaf-ahead: refuse, so that the peer does not count these events as held here.
       this.#round = null;
       return this.#acknowledge(true);
     }
@@ -271,7 +280,7 @@ export class Receiver {
     this.#intake.completed(this.#link);
   }
 
-  /** ⚑ accounted: dots held here that the sender has seen, of which this round has not said whether they still live. */
+  /** ⚑ accounted: returns dots held here that the sender has seen, but this round has neither sent nor listed. */
   #unaccounted(round: Round): Clock {
     const unaccounted = new Clock();
     if (round.whole === null) return unaccounted;
@@ -320,7 +329,7 @@ function filtered(clock: Clock, isMeant: (actor: Actor) => boolean): Clock {
 }
 
 function readActors(bytes: Uint8Array): Set<Actor> {
-  refuseUnless(bytes.length <= 8 * ROUND_ACTORS_MAX, 'a round for so many actors');
+  refuseUnless(bytes.length <= 8 * ROUND_ACTORS_MAX, 'too many actors in a round');
   const reader = new Reader(bytes);
   const actors = new Set<Actor>();
   while (!reader.done) actors.add(reader.byteString(8) as Actor);

@@ -1,28 +1,28 @@
 /**
- * What a replica owes a peer: events that the peer lacks, and that this side may give it.
+ * The replication backlog: the events that a peer lacks and this replica may send to it.
  *
- * A member gives everything. A leaf gives what it wrote, and hands on what lies under its grant. The rest of what it has seen the
- * peer has to get from members: who they are, keys that its token is not for, and what was replaced before it came here. A leaf
- * that moved to a member which lacks some of that is in sync with it all the same.
+ * A member sends everything. A leaf sends its own writes and forwards what its grant covers. The peer must get the rest
+ * from members: membership records, keys outside the leaf's token, and events overwritten before they reached the leaf.
+ * A leaf therefore counts as in sync with a member that lacks only such events.
  */
 import { Clock, dotCountOf } from '../../crdts/clock.ts';
 import type { Core } from './core.ts';
 import type { Link } from './link.ts';
 import type { PeerClock } from './peer-clock.ts';
 
-/** Events looked up at a time: the first that is owed ends the look. */
+/** Events looked up at a time. The search stops at the first one that must be sent. */
 const EVENTS_A_LOOK = 64;
 
 export class ReplicationBacklog {
   readonly #core: Core;
-  /** What was found to be none of ours to give. An event stays where it is, so it stays so. */
+  /** Events that this replica cannot send, per peer. An event's path never changes, so the result can be cached. */
   readonly #notOurs = new WeakMap<PeerClock, Clock>();
 
   constructor(core: Core) {
     this.#core = core;
   }
 
-  /** Whether the peer has all that it can get from here; `noted`: of what was here at some moment. */
+  /** Whether the peer has everything that it can get from here. `noted` limits the check to an earlier local clock. */
   arePaid(link: Link, noted?: Clock): boolean {
     const { behind } = link.peer;
     if (behind.isEmpty) return true;
@@ -31,7 +31,7 @@ export class ReplicationBacklog {
     return this.#areNoneOurs(link, lacking);
   }
 
-  /** How many events it is owed, as far as they have been looked at. */
+  /** The number of events in the backlog. Events that have not been examined yet are included. */
   owedTo(peer: PeerClock): number {
     const notOurs = this.#notOurs.get(peer);
     return dotCountOf(notOurs === undefined ? peer.behind : peer.behind.minus(notOurs));
@@ -42,7 +42,7 @@ export class ReplicationBacklog {
     const notOurs = this.#notOurs.get(link.peer) ?? new Clock();
     this.#notOurs.set(link.peer, notOurs);
     const rest = lacking.minus(notOurs);
-    // Those of others first: what is not ours is known then, also while something of ours is on its way.
+    // Check other writers' events first, so that they are classified even while local writes are in flight.
     for (const isOwn of [false, true]) {
       const held = new Clock();
       rest.forEach((actor, from, to) => identity.isOwn(actor) === isOwn && held.add(actor, from, to));
@@ -53,7 +53,7 @@ export class ReplicationBacklog {
           rest.remove(actor, n, n);
         }
     }
-    // Nothing is left of these. That its own were, a round tells; of others' it does not speak.
+    // The remaining events were overwritten or removed. A leaf's round still completes its own, but not other writers'.
     for (const actor of [...rest.actors()]) {
       if (identity.isOwn(actor)) return false;
       for (const { from, to } of rest.intervalsOf(actor)) notOurs.add(actor, from, to);

@@ -1,17 +1,22 @@
 /**
- * When a counter's mark may be forgotten. A reset leaves a mark, a ghost that names the chains of additions it saw. It bears on
- * additions that the resetter had not seen, so it waits for more than other ghosts do (tombstones.ts):
+ * Decides when a reset tombstone (`mark` in the code) may be dropped.
  *
- * ⚑ mark-heard: every actor that it names was *heard*: I know a clock of that actor's replica which contains the mark, and mine contains
- *   all of that clock. From then on the actor extends no chain that the mark names, and I have all that it did before. Another
- *   replica's word for it counts once my clock contains what its clock was then.
- * ⚑ ended-heard: an actor that has *ended* counts as heard once I know such a clock of every member: its own node's word on where it ended may
- *   be old (a restored backup), and others may have had more of it. Of a leaf's actor besides I must have all that the leaf has:
- *   no member need know it.
- * ⚑ mark-chain: no dot of a chain that it names is left in the record.
+ * Resetting a counter leaves a tombstone that names the chains of additions that the reset saw. It also affects
+ * additions that the reset did not see, so it must meet more conditions than other tombstones (tombstones.ts):
  *
- * Members ask each other about marks: one that has dropped a mark had heard whoever had to be, and so has everyone whose clock
- * contains what its clock was then. Whatever is *claimed* like this waits until my clock has come so far.
+ * ⚑ mark-heard: every actor that it names has been *heard*. This means that a known clock of the actor's replica
+ * contains the tombstone, and the local clock contains that whole clock. The actor will then not extend a named chain,
+ * and all its earlier additions are here. Another replica's report of this counts once the local clock contains the
+ * clock that the reporter had at the time.
+ * ⚑ ended-heard: an actor that has *ended* counts as heard once such a clock is known for every member. Its own node's
+ * record of where it ended may be outdated (after a restore from backup), and other members may have more of its
+ * events. For a leaf's actor, this replica must also have everything that the leaf has, because no member may have it
+ * yet.
+ * ⚑ mark-chain: the record holds no dot of a named chain.
+ *
+ * Members ask each other about reset tombstones. A member that has dropped one has heard all required actors, and so
+ * has any replica whose clock contains that member's clock at the time. Such a *claim* takes effect when the local
+ * clock has caught up that far.
  */
 import { Reader, Writer } from '../../crdts/bytes.ts';
 import { Clock, gapsIn } from '../../crdts/clock.ts';
@@ -22,52 +27,58 @@ import type { Run } from '../cluster/identity.ts';
 import type { Core, Now } from './core.ts';
 import { encodeClock, type Link } from './link.ts';
 
-/** Marks that wait for actors to be heard, at most, at a time; others wait for their turn. */
+/** Reset tombstones tracked at a time. The others wait for a free slot. */
 const MARKS_MAX = 1_000;
-/** With a sweep a second, half a minute. */
+/** About half a minute, at one sweep per second. */
 const SWEEPS_BETWEEN_QUESTIONS = 32;
 
-/** One thing that a mark is kept for, beside what any ghost is. */
+/** A reason to keep a reset tombstone, in addition to those for any tombstone. */
 export type MarkWait =
-  /** A chain that the mark names is here: what the mark names is subtracted from it. */
+  /** The record still holds a named chain, from which the tombstone's total is subtracted. */
   | { readonly for: 'chain'; readonly actor: Actor }
-  /** An actor that the mark names may extend its chain, or has done so; null: whose actor it is is not known. */
+  /** A named actor may extend its chain, or has done so. `node` is null if the actor's node is unknown. */
   | { readonly for: 'actor'; readonly actor: Actor; readonly node: string | null; readonly reason: MayWrite }
-  /** That actor has ended, and this member has not told a clock that contains the mark and that mine contains. */
+  /**
+   * The actor has ended, but this member has not advertised a clock that contains the tombstone and that the local
+   * clock contains.
+   */
   | { readonly for: 'clock'; readonly actor: Actor; readonly node: string }
-  /** That actor has ended, and its leaf may have events of it that are not here. */
+  /** The actor has ended, but its leaf may have events of it that are not here. */
   | { readonly for: 'leaf'; readonly actor: Actor; readonly node: string }
-  /** More marks wait than are looked after at a time. */
+  /** `MARKS_MAX` other reset tombstones are already being tracked. */
   | { readonly for: 'turn' };
 
 /** Why an actor is not known to have ended. */
 export type MayWrite =
-  /** Its run goes on, for all that is known, and its node has not told a clock that contains the mark and that mine contains. */
+  /**
+   * It may still be running, and its node has not advertised a clock that contains the tombstone and that the local
+   * clock contains.
+   */
   | 'runs'
-  /** Its node was removed, and a member has not heard of that, or has told of events that are not here. */
+  /** Its node was removed, but a member has not seen the removal or has advertised events that are not here. */
   | 'removed'
-  /** Its node left, and not all that it had written is here. */
+  /** Its node left, but some of its writes are not here. */
   | 'left'
   | 'unknown';
 
-/** By what it is judged whether the actors of a mark were heard. */
+/** The evidence used to decide whether the actors of a reset tombstone were heard. */
 export type Grounds =
-  /** A member has dropped the mark, and my clock contains what that member's was: so whoever had to be heard was. */
+  /** A member has dropped the tombstone and the local clock contains that member's clock, so all actors were heard. */
   | 'vouched'
-  /** What was heard here. A note is taken of a mark that has none, if there is room: from then on one listens for it. */
+  /** What this replica has heard. Starts tracking the tombstone if it is untracked and a slot is free. */
   | 'heard'
-  /** The same, and nothing is noted. */
+  /** Like 'heard', but does not start tracking. */
   | 'looked at';
 
-/** What was heard about a mark. */
+/** What has been heard about a reset tombstone. */
 interface Heard {
-  /** Actors heard, whether named by the mark or not. */
+  /** The actors heard, including those that the tombstone does not name. */
   readonly actors: ReadonlySet<Actor>;
-  /** Nodes of which such a clock is known. */
+  /** Nodes with a known clock that contains the tombstone and that the local clock contains. */
   readonly nodes: ReadonlySet<string>;
 }
 
-/** A mark that is still held, and what was heard about it. */
+/** A tracked reset tombstone and what has been heard about it. */
 interface Waiting extends Dot {
   readonly actors: Set<Actor>;
   readonly nodes: Set<string>;
@@ -75,14 +86,14 @@ interface Waiting extends Dot {
 
 const NOTHING_HEARD: Heard = { actors: new Set(), nodes: new Set() };
 
-/** "At this moment of the link, these things held"; true for me once my clock contains what the peer's was. */
+/** Facts that were true on the peer at one moment. They apply here once the local clock contains `lacking`. */
 interface Claim {
   readonly lacking: Clock;
-  /** Marks that the peer's clock contains, and the actors that it writes under. */
+  /** Reset tombstones that the peer's clock contains, with the actors that the peer writes under. */
   readonly known: Map<Waiting, Set<Actor>>;
-  /** Marks and actors that the peer has heard of. */
+  /** Reset tombstones with the actors that the peer has heard for them. */
   readonly passedOn: Map<Waiting, Set<Actor>>;
-  /** Marks that the peer has dropped, by name. */
+  /** Reset tombstones that the peer has dropped, by formatted dot. */
   readonly dropped: Map<string, Dot>;
 }
 
@@ -91,13 +102,15 @@ export class ResetTombstones {
   readonly #dropVouched: (mark: Dot) => void;
   readonly #waiting = new Map<string, Waiting>();
   readonly #claims = new Map<Link, Claim[]>();
-  /** Marks that a link was asked about lately. */
+  /** Reset tombstones that each link was recently asked about. */
   readonly #asked = new Map<Link, Clock>();
   #sweeps = 0;
-  /** Pairs of a mark and an actor heard that the other peers have not been told. */
+  /** Newly heard actors per reset tombstone, not yet reported to other members. */
   readonly #news = new Map<string, { mark: Dot; actors: Set<Actor> }>();
 
-  /** `dropVouched`: a member has dropped that mark, and my clock contains what that member's was. */
+  /**
+   * `dropVouched` is called when a member has dropped the tombstone and the local clock contains that member's clock.
+   */
   constructor(core: Core, dropVouched: (mark: Dot) => void) {
     this.#core = core;
     this.#dropVouched = dropVouched;
@@ -108,9 +121,12 @@ export class ResetTombstones {
     this.#asked.delete(link);
   }
 
-  // ---------------------------------------------------------------- what a mark waits for
+  // ---------------------------------------------------------------- reasons to keep a reset tombstone
 
-  /** What keeps a mark that every member's clock contains; nothing: it is dropped. A note is taken only when all depends on it. */
+  /**
+   * Yields the reasons to keep a reset tombstone that every member has. It may be dropped if there are none. The
+   * generator is lazy, so tracking starts only when nothing else keeps the tombstone.
+   */
   *waits({ entries }: Row, mark: Entry, grounds: Grounds): Generator<MarkWait> {
     const chains = readMark(mark.body);
     for (const { actor, begin } of chains)
@@ -126,7 +142,7 @@ export class ResetTombstones {
     return this.#waiting.get(formatDot(actor, n)) ?? (this.#waiting.size < MARKS_MAX ? NOTHING_HEARD : null);
   }
 
-  /** A ghost was dropped: if it was a mark, nothing more need be heard about it. */
+  /** Stops tracking a tombstone that was dropped. */
   dropped({ actor: by, n, body }: Entry, grounds: Grounds): void {
     const key = formatDot(by, n);
     const heard = this.#waiting.get(key)?.actors;
@@ -148,14 +164,14 @@ export class ResetTombstones {
     return waiting;
   }
 
-  /** What is missing for an actor to be heard of a mark; nothing: it was. */
+  /** Yields what is missing before the actor counts as heard. Yields nothing if it was heard. */
   *#unheard(actor: Actor, { actors, nodes }: Heard): Generator<MarkWait> {
     const { engine, identity } = this.#core;
     if (actor === engine.actor || actors.has(actor)) return;
     const node = identity.nodeOf(actor);
     const reason = node === null ? 'unknown' : this.#whyNotEnded(actor, node);
     if (reason !== null) return yield { for: 'actor', actor, node, reason };
-    // Who has never met anybody may have been put back to the copy of a time when it had not.
+    // A node that knows no other node may have been restored from a backup taken before it met any.
     if (identity.nodes().size < 2 && this.#core.isBehind())
       return yield { for: 'actor', actor, node, reason: 'unknown' };
     for (const member of identity.members())
@@ -163,7 +179,10 @@ export class ResetTombstones {
     if (node !== null && !this.#hasBrought(actor, nodes)) yield { for: 'leaf', actor, node };
   }
 
-  /** ⚑ ended-heard: what a leaf wrote before it was started anew may be with it alone: either I have its clock, or all up to where it says that it ended. */
+  /**
+   * ⚑ ended-heard: a leaf may be the only holder of what it wrote before a restart. The local clock must contain the
+   * leaf's clock, or all of the actor's events up to its recorded end.
+   */
   #hasBrought(actor: Actor, nodes: ReadonlySet<string>): boolean {
     const { identity, engine } = this.#core;
     const record = identity.nodes().get(identity.nodeOf(actor) ?? '');
@@ -172,7 +191,7 @@ export class ResetTombstones {
     return ended !== 0 && gapsIn(engine.clock, actor, 1, ended).length === 0;
   }
 
-  /** null: it can write no more, as its node has begun another run, or is connected and says that it writes under another actor. */
+  /** Returns null if the actor has ended: its node began another run, or is connected and uses another actor. */
   #whyNotEnded(actor: Actor, node: string): MayWrite | null {
     const { identity, engine } = this.#core;
     if (node === identity.node) return actor !== engine.actor ? null : 'runs';
@@ -185,8 +204,8 @@ export class ResetTombstones {
   }
 
   /**
-   * ⚑ ended-heard: a member that has not heard of a removal may still take events of the node that was removed. So all have to have heard
-   * of it, and what they told of the actor has to be here.
+   * ⚑ ended-heard: a member that has not seen a removal may still accept events from the removed node. Every member
+   * must therefore have seen it, and all events of the actor that they advertised must be here.
    */
   #isRemovalHeard(node: string, actor: Actor): boolean {
     const { identity } = this.#core;
@@ -200,28 +219,31 @@ export class ResetTombstones {
     return true;
   }
 
-  /** ⚑ ended-heard: a node that left told others all it had, but not everyone: its last word may be here before what it wrote earlier. */
+  /**
+   * ⚑ ended-heard: a node that left sent all its events to some members only. Its last event may arrive before earlier
+   * ones.
+   */
   #hasAll(actor: Actor, runs: readonly Run[]): boolean {
     const { clock } = this.#core.engine;
     const ended = runs.find((run) => run.actor === actor)?.ended ?? 0;
     return gapsIn(clock, actor, 1, Math.max(ended, clock.max(actor))).length === 0;
   }
 
-  // ---------------------------------------------------------------- hearing
+  // ---------------------------------------------------------------- hearing actors
 
-  /** To be called now and then: looks whose clock has come to contain which marks. */
+  /** Checks which peers' clocks contain which reset tombstones. Call it periodically. */
   listen(): void {
     if (this.#waiting.size >= MARKS_MAX) this.#forgetReplaced();
     if (this.#waiting.size > 0 || this.#claims.size > 0) this.#hear();
   }
 
-  /** A later reset takes the place of a mark that waits, which gives others their turn. */
+  /** Frees the slots of reset tombstones that a later reset has replaced. */
   #forgetReplaced(): void {
     for (const [key, { actor, n }] of this.#waiting)
       if (this.#core.engine.pathOf(actor, n) === null) this.#waiting.delete(key);
   }
 
-  /** Looks at every link: whose clock contains which marks, and does mine contain that clock? */
+  /** Files a claim for each link whose clock contains tracked reset tombstones, and applies the claims that are due. */
   #hear(): void {
     for (const link of this.#core.links.values()) {
       if (!link.isReady || link.info === null) continue;
@@ -249,8 +271,10 @@ export class ResetTombstones {
   }
 
   /**
-   * ⚑ claim: what a peer's clock says counts once mine contains it, as it is told now. One claim waits per link, and its successor,
-   * which takes in whatever comes later: a later clock of the peer contains the earlier. Call `#settle` when it is filled.
+   * ⚑ claim: a claim counts once the local clock contains the peer's clock as currently advertised.
+   *
+   * Each link has at most two waiting claims. The second absorbs all later ones, because the peer's later clock
+   * contains its earlier one. Call `#settle` after filling in the claim.
    */
   #claim(link: Link): Claim {
     const claims = this.#claims.get(link) ?? [];
@@ -280,7 +304,10 @@ export class ResetTombstones {
     for (const mark of dropped.values()) this.#dropVouched(mark);
   }
 
-  /** Tells what was heard to those who cannot hear it themselves: in a partial mesh, or of a leaf attached here. */
+  /**
+   * Reports newly heard actors to members that cannot hear them directly: in a partial mesh, or for a leaf attached
+   * here.
+   */
   tellNews(now: Now): void {
     if (this.#news.size === 0) return;
     const writer = new Writer();
@@ -299,7 +326,10 @@ export class ResetTombstones {
     }
   }
 
-  /** Another's word for which actors were heard of which marks: ⚑ claim: it counts once my clock contains what theirs was then. */
+  /**
+   * Handles a peer's report of the actors heard per reset tombstone.
+   * ⚑ claim: it counts once the local clock contains the peer's clock at that time.
+   */
   onHeard(link: Link, heard: Uint8Array): void {
     const reader = new Reader(heard);
     const pairs: { mark: Waiting; actors: Actor[] }[] = [];
@@ -321,9 +351,9 @@ export class ResetTombstones {
   // ---------------------------------------------------------------- asking members
 
   /**
-   * Marks that wait here, although every member knows them: another member may have dropped them while I was away, and
-   * what it had heard it told to those who were there. Each link is asked about each now and then: it may not have dropped
-   * the mark yet, or not know yet that everyone has it.
+   * Asks members about reset tombstones that every member has but that still wait here. A member may have dropped them
+   * and sent its reports while this node was offline. The question is repeated periodically, because the member may not
+   * have dropped a tombstone yet, or may not know yet that all members have it.
    */
   askAbout(marks: readonly Dot[]): void {
     if (this.#sweeps++ % SWEEPS_BETWEEN_QUESTIONS === 0) this.#asked.clear();
@@ -339,7 +369,7 @@ export class ResetTombstones {
     }
   }
 
-  /** A member says that it has dropped these marks. */
+  /** Handles a member's report that it has dropped these reset tombstones. */
   droppedElsewhere(link: Link, marks: readonly Dot[]): void {
     const { dropped } = this.#claim(link);
     for (const mark of marks) dropped.set(formatDot(mark.actor, mark.n), mark);
@@ -355,5 +385,5 @@ function addActors(claimed: Map<Waiting, Set<Actor>>, mark: Waiting, actors: rea
   claimed.set(mark, known);
 }
 
-/** A ghost that names chains. */
+/** Whether the entry is a reset tombstone: a tombstone that names chains. */
 export const isMark = ({ kind, body }: Entry): boolean => kind === 'ghost' && body.length > 0;

@@ -1,20 +1,24 @@
 /**
- * A round: a walk over what the peer's clock lacks, after which that clock contains all that mine did when the walk began.
+ * An anti-entropy round: a walk over the dots that the peer lacks. Afterwards the peer's clock contains the local clock
+ * as it was when the walk began.
  *
- *     walking ──all walked, changed paths sent──▶ listing (if slow) ──all listed──▶ completing ──acknowledged──▶ over
- *        └──more paths changed than are kept──▶ overrun        └──not all may be told──▶ withheld
+ *     walking ──walk done, changed paths sent──▶ listing (full round) ──▶ completing ──acknowledged──▶ done
+ *        └──too many changed paths──▶ overrun       └──a record may not be sent──▶ withheld
  *
- * It notes what the peer lacks (the *target*) and sends every record that holds a dot of it; then *complete* lets the peer add the
- * target to its clock. What makes that true although records change while the round runs:
+ * The round notes what the peer lacks (the *target*) and sends every record that holds a dot of it. The `complete`
+ * message then lets the peer add the target to its clock. Three rules keep this correct while records change:
  *
- * ⚑ changed-ahead: a record that loses a dot ahead of the walk is put on a list and sent too, as it then is, even if nothing is left of it.
- * ⚑ skip-known: a path is skipped only once the peer has every dot that its record held when the round began; a path on the list is not.
- * ⚑ late-floors: floors go with complete, as they are when it is sent.
+ * ⚑ changed-ahead: a record that loses a dot ahead of the walk is put on a list. Its current state is sent too, even if
+ * it is empty.
+ * ⚑ skip-known: a path is skipped only if the peer has every dot that its record held when the round began. A path on
+ * the list is never skipped.
+ * ⚑ late-floors: `complete` carries the GC watermarks as of the time it is sent.
  *
- * When the peer's clock is below my floors, ghosts that I no longer have cannot tell it what was deleted. Then the round is
- * *slow*: of all that the peer has and I have seen, I list what I still hold (alive), and the peer drops the rest.
+ * If the peer's clock is below the GC watermarks, tombstones that it needs may have been dropped. The round is then a
+ * *full* round (`isSlow`): among the dots that both sides have seen, it lists those still held here (message `alive`),
+ * and the peer removes the rest.
  *
- * A leaf's rounds complete for its own actors only: the rest of its clock is true only for its prefixes.
+ * A leaf's rounds complete only its own actors, because the rest of its clock is valid only for its prefixes.
  */
 import type { Now } from '../protocol/terms.ts';
 import { Writer } from '../../crdts/bytes.ts';
@@ -32,39 +36,45 @@ import { sizeOf } from './sizes.ts';
 
 /** Dots read from the index at a time, at most. */
 const WALK_DOTS = 512;
-/** Events and records looked at before others have their turn, about: some 10 ms. A leaf may want one of a million. */
+/** Events and records examined before yielding: about 10 ms. A leaf may want only one record in a million. */
 const LOOKS_A_TURN = 8_192;
-/** Records read in the order of paths before the others are looked up by their events. With 100,000 a leaf took three times as long. */
+/**
+ * Records scanned in path order before switching to the dot index. With 100,000, a leaf's sync took three times as
+ * long.
+ */
 const LOOKS_BY_PATH_MAX = 8_192;
 /**
- * What others have to deliver in a while to be left to it. More: of small differences more is sent twice; fewer: a round may
- * wait long for a peer that others hardly reach.
+ * The round keeps waiting for other nodes while they deliver at least this many dots per delay. More: small differences
+ * are sent twice more often. Fewer: a round may wait long for nodes that barely reach the peer.
  */
 const DELIVERED_DOTS = 64;
-/** Dots looked at in one go, to list those that are alive. */
+/** Dots examined per step when listing live dots. */
 const ALIVE_DOTS = 8192;
-/** Intervals of them in one message, about. To a peer that does not read what is gone, a message tells of one go: an interval takes two bytes or more. */
+/**
+ * Approximate intervals of live dots per message. A peer without `readsGone` gets one message per step instead, because
+ * each interval then takes at least two bytes.
+ */
 const ALIVE_INTERVALS = 65_536;
-/** Dots that are lost during a slow round, in intervals. */
+/** Intervals used to track the dots removed during a full round. */
 const SPARED_INTERVALS_MAX = 10_000;
 
 type Phase =
   | 'walking'
   | 'listing'
   | 'completing'
-  /** A changed path found no place on the list: the round cannot be completed, and has to begin again. */
+  /** The list of changed paths overflowed. The round cannot complete and must restart. */
   | 'overrun'
-  /** A leaf may not tell something of its own: it cannot say that it sent everything. */
+  /** A leaf may not send one of its own writes, so it cannot claim to have sent everything. */
   | 'withheld';
 
-/** To the peer. */
+/** The per-peer objects that a round uses. */
 export interface Way {
   readonly link: Link;
   readonly outbox: Outbox;
   readonly relays: Relays;
 }
 
-/** Begins a round. `target`: what the peer lacks. `changedMax`: paths that may change ahead of the walk. */
+/** Begins a round. `target` is what the peer lacks. `changedMax` limits the paths that may change ahead of the walk. */
 export function beginRound(core: Core, way: Way, target: Clock, changedMax: number, now: Now): Round {
   const { link, outbox } = way;
   const { engine, identity, role } = core;
@@ -85,41 +95,45 @@ export function beginRound(core: Core, way: Way, target: Clock, changedMax: numb
 }
 
 export class Round {
-  /** What the peer will have when it is complete, of what it lacked. */
+  /** The dots that the peer lacked and will have when the round completes. */
   readonly target: Clock;
   readonly #core: Core;
   readonly #link: Link;
   readonly #outbox: Outbox;
   readonly #relays: Relays;
   #phase: Phase = 'walking';
-  /** Still to be walked: first what only I can be expected to deliver, then what others have had a while to. */
+  /**
+   * Dots still to walk. `#own` go first, as no other node is expected to deliver them. `#others` follow after a delay.
+   */
   readonly #own = new Clock();
   readonly #others = new Clock();
-  /** Until then others may deliver; and how much of it was left when that was said. */
+  /** The time until which other nodes may deliver, and the size of `#others` when that time was set. */
   #othersMs: number;
   #othersLeft: number;
-  /** They have had their while: I send what is left. */
+  /** The wait for other nodes is over, and this round sends the rest. */
   #isTakingOver = false;
   /** The list of paths that changed ahead of the walk. */
   readonly #changed = new Set<Path>();
   readonly #changedMax: number;
   #isListFull = false;
-  /** When slow: of what the peer had at the beginning and I have seen, what is not listed yet. */
+  /** In a full round: dots that both sides had seen at the start and that are not listed yet. */
   readonly #unlisted: Clock | null;
-  /** Of a leaf with few records: where what it may hold is read. */
+  /** For a leaf with few records: the scan that finds its live dots. */
   readonly #alivePaths: PathOrder | null;
-  /** What is listed, and not said yet; and what of it is alive. */
+  /** The dots examined for the next `alive` message, and the live ones among them. */
   readonly #scope = new Clock();
   readonly #alive = new Clock();
-  /** When slow: dots lost since it began, by events that are not in the target. They count as held. */
+  /** In a full round: dots removed since the start, by events outside the target. They are listed as live. */
   readonly #spared = new Clock();
-  /** Of a leaf: something of its own lies where it may not write any more. */
+  /** On a leaf: one of its own writes is at a path that its current token does not allow. */
   #hasWithheld = false;
-  /** Of a leaf that holds some prefixes, and lacks much: what is read in the place of the index, and how many records were. */
+  /**
+   * For a leaf that holds some prefixes and lacks much: the scan that replaces the dot index, and the rows it has read.
+   */
   #paths: PathOrder | null;
   #pathLooks = 0;
   #looksLeft = 0;
-  /** Dots to be read at a time: of large records few fit into a frame, and the others would be read again for the next. */
+  /** Dots read per step. It shrinks for large records, because dots that do not fit the frame must be read again. */
   #walkDots = WALK_DOTS;
 
   constructor(
@@ -139,7 +153,7 @@ export class Round {
     target.forEach((actor, from, to) => (this.#isMineToDeliver(actor) ? this.#own : this.#others).add(actor, from, to));
     this.#othersMs = this.#hasOtherPeers() ? this.#whileFrom(monoMs) : monoMs;
     this.#othersLeft = dotCountOf(this.#others);
-    // Also of a leaf: for its prefixes its whole clock is true, and the peer looks at no others.
+    // This also works on a leaf: its whole clock is valid for its prefixes, and the peer ignores other paths.
     this.#unlisted = isSlow ? core.engine.clock.minus(link.peer.behind) : null;
     this.#paths = this.#inPathOrder((paths) => paths.isShorter(target));
     const unlisted = this.#unlisted;
@@ -148,7 +162,7 @@ export class Round {
     if (this.#alivePaths !== null) core.count('round: alive by paths');
   }
 
-  /** To a leaf that holds some prefixes, where that takes less. */
+  /** Returns a path-order scan if the peer is a leaf with prefixes and the scan is cheaper. Otherwise returns null. */
   #inPathOrder(isLess: (paths: PathOrder) => boolean): PathOrder | null {
     const interests = this.#link.info?.interests ?? null;
     const paths = interests === null ? null : this.#core.inPathOrder(interests);
@@ -171,15 +185,15 @@ export class Round {
     return monoMs + jittered(this.#core.pace.roundDelayMs, 0.4, this.#core.random);
   }
 
-  /** The monotonic time at which `advance` has something to do, if nothing happens before. */
+  /** The monotonic time at which `advance` next has work, unless an event comes first. */
   nextMs(): number {
     if (this.#looksLeft <= 0 && this.#phase !== 'completing' && this.#outbox.hasRoom) return 0;
-    // Without room it is an acknowledgement that lets it go on, not time.
+    // With a full window, the round waits for an acknowledgement and needs no timer.
     const isWaiting = this.#own.isEmpty && !this.#others.isEmpty && this.#outbox.hasRoom;
     return isWaiting ? this.#othersMs : Number.POSITIVE_INFINITY;
   }
 
-  /** A record changed, for whatever reason. ⚑ changed-ahead: if it lost a dot ahead of the walk, it must be sent as well. */
+  /** Call for every change to a record. ⚑ changed-ahead: if it lost a dot ahead of the walk, it must be sent too. */
   changed(path: Path, before: Row, after: Row): void {
     if (this.#unlisted !== null) spare(this.#spared, before, after);
     if (this.#phase !== 'walking' || this.#changed.has(path)) return;
@@ -195,12 +209,14 @@ export class Round {
     return this.#own.has(actor, n) ? isToCome : this.#others.has(actor, n) && (isToCome || !this.#own.isEmpty);
   }
 
-  /** The record was sent as it is now. That goes before complete, on the same ordered link: what the list would send is in it. */
+  /**
+   * The record's current state was sent. It arrives before `complete`, so the path can leave the list of changed paths.
+   */
   sent(path: Path): void {
     this.#changed.delete(path);
   }
 
-  /** Goes on as far as the window reaches, and says where it stands. */
+  /** Continues as far as the window allows, and returns the current phase. */
   advance(now: Now): Phase {
     this.#looksLeft = LOOKS_A_TURN;
     if (this.#phase === 'walking') this.#phase = this.#walk(now);
@@ -216,8 +232,8 @@ export class Round {
     const outbox = this.#outbox;
     while (!own.isEmpty && this.#mayGoOn) this.#walkSome(own, now);
     if (!own.isEmpty || (!others.isEmpty && now.monoMs < this.#othersMs)) return 'walking';
-    // What others have delivered meanwhile need not even be read: of such a path the peer has every dot of the beginning,
-    // or another of them is still to be walked.
+    // Skip the dots that other nodes have delivered. For such a path, the peer either has every dot that it held at the
+    // start, or another of those dots is still to be walked.
     others.removeAll(others.minus(this.#link.peer.behind));
     if (this.#areOthersDelivering(now)) return 'walking';
     while (!others.isEmpty && this.#mayGoOn) this.#walkSome(others, now);
@@ -231,7 +247,9 @@ export class Round {
     return this.#looksLeft > 0 && this.#outbox.hasRoom;
   }
 
-  /** While a good deal comes from others they get another while: what they have under way would only travel twice. */
+  /**
+   * Extends the wait while other nodes are delivering many dots. Otherwise their records in flight would be sent twice.
+   */
   #areOthersDelivering({ monoMs }: Now): boolean {
     if (this.#isTakingOver || this.#others.isEmpty) return false;
     const left = dotCountOf(this.#others);
@@ -262,12 +280,13 @@ export class Round {
           continue;
         }
         if (bytes >= this.#link.recordsBytes) {
-          // Not sent with this frame: it is ahead of the walk again.
+          // The frame is full, so put the dot back.
           remaining.add(actor, n);
           continue;
         }
         const row = engine.rowOf({ actor, n, path });
-        // ⚑ skip-known: unless it changed ahead of the walk, the record holds at least all dots that it held when the round began.
+        // ⚑ skip-known: unless it changed ahead of the walk, the record holds at least all dots that it held when the
+        // round began.
         if (!this.#changed.has(path) && row.entries.every((entry) => this.#outbox.willHave(entry))) {
           this.#core.count('round: skipped, the peer has it');
           visited.add(path);
@@ -293,7 +312,7 @@ export class Round {
     if (records.length > 0) this.#outbox.sendRecords(records, now.monoMs);
   }
 
-  /** As `#walkSome`, in the order of paths. What is left of `remaining` in the end is held nowhere that the peer may look. */
+  /** Like `#walkSome`, but in path order. Dots that remain after the scan are at no path that the peer may read. */
   #readSome(paths: PathOrder, remaining: Clock, now: Now): void {
     const { recordsBytes } = this.#link;
     const { records, lookCount, isOver } = paths.frame(this.#looksLeft, recordsBytes, remaining, (path, row) => {
@@ -304,12 +323,12 @@ export class Round {
     this.#looksLeft -= lookCount;
     this.#pathLooks += lookCount;
     if (isOver) remaining.clear();
-    // Events in the order of paths leave a gap beside each in the leaf's clock. What it has by now, the walk skips.
+    // Path order leaves a gap beside each dot in the leaf's clock, so switch to the index. It skips what the leaf has.
     else if (this.#pathLooks >= LOOKS_BY_PATH_MAX) this.#paths = null;
     if (records.length > 0) this.#outbox.sendRecords(records, now.monoMs);
   }
 
-  /** ⚑ changed-ahead: records that lost a dot ahead of the walk, as they are now: also when nothing is left of them. */
+  /** ⚑ changed-ahead: sends the current state of records that lost a dot ahead of the walk, even if they are empty. */
   #sendChanged(now: Now): void {
     const records: SentRecord[] = [];
     let bytes = 0;
@@ -337,7 +356,7 @@ export class Round {
     return 'completing';
   }
 
-  /** ⚑ slow-round: of a piece of what both have seen: what I held of it when the target was noted. */
+  /** ⚑ slow-round: for one chunk of the dots that both sides have seen, lists those held when the target was noted. */
   #listSome(unlisted: Clock): void {
     const before = unlisted.clone();
     const alive = this.#core.engine.walk(unlisted, ALIVE_DOTS);
@@ -347,7 +366,10 @@ export class Round {
     if (unlisted.isEmpty || !this.#saysGone || this.#alive.intervalCount >= ALIVE_INTERVALS) this.#sayListed();
   }
 
-  /** ⚑ slow-round: of all that both have seen, in one message: the peer holds no more of it than what lies there. */
+  /**
+   * ⚑ slow-round: covers all dots that both sides have seen in one message. The peer holds only those under its
+   * prefixes.
+   */
   #listByPaths(paths: PathOrder, unlisted: Clock): void {
     const { lookCount, isOver } = paths.addHeld(this.#looksLeft, unlisted, this.#alive);
     this.#looksLeft -= lookCount;
@@ -382,7 +404,10 @@ export class Round {
     this.#outbox.send({ type: 'complete', shard, floors: this.#link.takeUnadvertisedWatermarks() }, this.target);
   }
 
-  /** ⚑ accounted: the complete could not take effect: the peer holds these dots, and I have said nothing of them. Now I do. */
+  /**
+   * ⚑ accounted: `complete` had no effect because the round did not account for these dots, which the peer holds. Lists
+   * the live ones and sends `complete` again.
+   */
   named(dots: Clock): void {
     if (this.#phase !== 'completing') return;
     const { engine } = this.#core;
@@ -395,7 +420,7 @@ export class Round {
   }
 }
 
-/** Lost live dots are added; of so many that the clock becomes large, no more, and then the peer removes some a little early. */
+/** Adds removed live dots to `spared`, up to a size limit. Beyond it, the peer removes some dots slightly early. */
 function spare(spared: Clock, { entries: before }: Row, { entries: after }: Row): void {
   if (spared.intervalCount >= SPARED_INTERVALS_MAX) return;
   for (const entry of before) if (entry.kind === 'live' && !after.includes(entry)) spared.add(entry.actor, entry.n);

@@ -1,14 +1,17 @@
 /**
- * What a member passes on at once, because a peer has said that it does not hear the writer (linked.ts).
+ * Selects the records that a member forwards immediately because a peer has reported that it cannot reach the writer
+ * (linked.ts).
  *
  *       ┌── B ──┐
- *     A           D      D hears B and C, and so does A. Both know that, and agree without a word that B passes on what A writes:
- *       └── C ──┘        of those between the two, it is the next behind A in the circle of ids.
+ *     A           D      A and D both reach B and C. B and C know this and independently choose B to forward
+ *       └── C ──┘        A's writes: among the nodes in between, B comes next after A in the ring of ids.
  *
- * So a write is two hops away in the time of two, and travels to each node once. To members only the writer's own neighbours pass it on: who is further
- * away does not know by which other ways it comes (relays.ts). Leaves have few links, and get what has come any way.
+ * A write thus crosses two hops without waiting for a round, and reaches each node once. Only the writer's neighbours
+ * forward to members, because nodes further away do not know the other routes (relays.ts). Leaves have few links, so
+ * they get records that arrived by any route.
  *
- * Nothing but time depends on it: what is not passed on, as when B is of an older build, a round brings.
+ * Only latency depends on this. An anti-entropy round delivers what is not forwarded, for example if B is an older
+ * build.
  */
 import type { SentRecord } from '../../crdts/record.ts';
 import { readIds } from '../protocol/ids.ts';
@@ -18,7 +21,7 @@ import type { Link } from './link.ts';
 
 export class SecondHop {
   readonly #core: Core;
-  /** Whom each peer hears, unless that is everybody. */
+  /** The members that each peer reaches. A peer that reaches all members has no entry. */
   readonly #heard = new WeakMap<Link, ReadonlySet<string>>();
   readonly #caughtUp = new WeakSet<Link>();
 
@@ -31,12 +34,16 @@ export class SecondHop {
     else this.#heard.set(link, readIds(members));
   }
 
-  /** What comes from there is new from now on. What a peer brings along as it returns, it is about to bring to the others as well. */
+  /**
+   * Marks further records from this link as new. A returning peer delivers its older records to the other nodes itself.
+   */
   caughtUp(link: Link): void {
     this.#caughtUp.add(link);
   }
 
-  /** Of the records that have come over `from`, those that go on over `to`. A leaf's go to everybody anyway. */
+  /**
+   * Returns the records received on `from` that should be forwarded on `to`. A leaf's records always go to all links.
+   */
   passedOn(records: readonly SentRecord[], from: Link, to: Link): readonly SentRecord[] {
     if (from.info?.role !== 'member') return [];
     const { identity } = this.#core;

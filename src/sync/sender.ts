@@ -1,13 +1,14 @@
 /**
- * The sending half of a stream: what brings one peer's clock up to mine.
+ * The sending half of a sync stream. It brings one peer's clock up to the local clock.
  *
- *     idle ──clock lacks something for roundDelayMs──▶ a round is under way ──completed──▶ idle
- *                                                        ├──overrun──▶ it begins again, with room for more
- *                                                        ├──withheld──▶ idle, and none like it again
- *                                                        └──refused──▶ idle, again later and later
+ *     idle ──peer lacks dots for roundDelayMs──▶ round running ──completed──▶ idle
+ *                                                  ├──overrun──▶ restart with a longer list of changed paths
+ *                                                  ├──withheld──▶ idle; this target is not retried
+ *                                                  └──refused──▶ idle; retry with exponential backoff
  *
- * A *push* carries records that were just written here. It claims nothing beyond their dots, and goes at once. A *round* (round.ts)
- * closes the gap that remains: one at a time. *Answers* to the peer's reads (answers.ts) go before both.
+ * A *push* immediately sends records that were just written. It adds only their dots to the peer's clock. An
+ * anti-entropy *round* (round.ts) sends whatever is still missing, and only one runs at a time. *Answers* to the peer's
+ * reads (answers.ts) take priority over both.
  */
 import type { Now } from '../protocol/terms.ts';
 import { Clock } from '../../crdts/clock.ts';
@@ -23,32 +24,36 @@ import { sizeOf } from './sizes.ts';
 
 /** Paths waiting for a push. More are left to the next round, which finds them by their dots. */
 const PENDING_PATHS_MAX = 10_000;
-/** Paths that changed ahead of a walk, at first and at most. A round that would need more begins again with twice as long a list. */
+/**
+ * Initial and maximum length of a round's list of changed paths. On overflow, the round restarts with twice the length.
+ */
 const CHANGED_PATHS = 1_000;
 const CHANGED_PATHS_MAX = 128_000;
-/** After so many refusals in a row the wait for the next round is not doubled again: with the pace of a LAN, 40 s. */
+/** The backoff stops doubling after this many consecutive refusals. With LAN pacing it is then 40 s. */
 const REFUSALS_MAX = 8;
 
 export class Sender {
   readonly #core: Core;
   readonly #link: Link;
   readonly #outbox: Outbox;
-  /** What the peer has asked for. */
+  /** The peer's open read requests. */
   readonly answers: Answers | null;
-  /** Whose events are to be pushed to the peer, though they were not written here. */
+  /** The other writers whose events are pushed to the peer. */
   readonly relays: Relays;
   #isAnswering = false;
   readonly #pending = new Set<Path>();
   #round: Round | null = null;
-  /** When the next round is due; infinite: the peer lacks nothing, for all that is known. */
+  /** When the next round is due. Infinite if the peer is not known to lack anything. */
   #roundMs: number;
   #changedMax = CHANGED_PATHS;
-  /** Of a leaf: what its rounds have walked over and cannot complete, as what others wrote. It is no reason for another round. */
+  /**
+   * On a leaf: dots that rounds have walked but cannot complete, such as other writers'. They trigger no further round.
+   */
   readonly #walked = new Clock();
   /** Rounds in a row that the peer refused. */
   #refusals = 0;
 
-  /** `answersTo`: null: this is a leaf, and nobody asks it. */
+  /** `answersTo` is null on a leaf, which does not answer reads. */
   constructor(core: Core, link: Link, nowMs: number, answersTo: typeof Answers | null) {
     this.#core = core;
     this.#link = link;
@@ -70,21 +75,23 @@ export class Sender {
     return this.#outbox.hasRoom;
   }
 
-  // ---------------------------------------------------------------- what happens here
+  // ---------------------------------------------------------------- local changes
 
-  /** A record was written here (or by a leaf attached here) and should go to the peer at once. */
+  /** Queues a push of a record that was written here or is being forwarded. */
   written(path: Path): void {
     if (!this.#link.wants(path)) return;
     if (this.#pending.size < PENDING_PATHS_MAX) this.#pending.add(path);
     else this.#core.count('pushes left to a round');
   }
 
-  /** A record changed, for whatever reason. */
+  /** Call for every change to a record, whatever its cause. */
   changed(path: Path, before: Row, after: Row): void {
     this.#round?.changed(path, before, after);
   }
 
-  /** My clock has grown, and the peer lacks it: it gets a while to come by a push or from others before a round sends it. */
+  /**
+   * Schedules a round after the local clock has grown. The delay lets a push or another node deliver the dots first.
+   */
   learned(now: Now): void {
     if (this.#round === null && this.#roundMs === Number.POSITIVE_INFINITY) this.#roundMs = this.#later(now);
   }
@@ -95,10 +102,10 @@ export class Sender {
 
   // ---------------------------------------------------------------- sending
 
-  /** Sends what may be sent now: answers, a push when none is under way, then the round as far as the window reaches. */
+  /** Sends answers, then a push if none is in flight, then as much of the round as the window allows. */
   advance(now: Now): void {
     if (!this.#link.isReady) return;
-    // Before, as an answer may fail over a damaged record.
+    // Reset first, because an answer may throw on a corrupt record.
     this.#isAnswering = false;
     if (this.answers?.isIdle === false) this.#isAnswering = this.answers.advance(now.monoMs);
     this.#push(now);
@@ -108,7 +115,7 @@ export class Sender {
     if (phase === 'withheld') this.#withhold();
   }
 
-  /** The monotonic time at which `advance` has something to do, if nothing happens before. */
+  /** The monotonic time at which `advance` next has work, unless an event comes first. */
   nextMs(): number {
     if (!this.#link.isReady) return Number.POSITIVE_INFINITY;
     if (this.#isAnswering) return 0;
@@ -121,7 +128,7 @@ export class Sender {
     const records: SentRecord[] = [];
     let bytes = 0;
     for (const path of this.#pending) {
-      // Asked again: what was written before the peer's hello was noted for a peer whose prefixes were not known.
+      // Check again: paths queued before the peer's hello were not filtered by its prefixes.
       const row = this.#link.wants(path) ? this.#core.engine.read(path) : EMPTY_ROW;
       if (row.entries.some((entry) => !this.#outbox.willHave(entry))) {
         const record = this.#outbox.recordOf(path, row);
@@ -134,20 +141,20 @@ export class Sender {
     if (records.length > 0) this.#outbox.sendRecords(records, now.monoMs, true);
   }
 
-  /** A record went out as it is now, for whatever reason: nobody else need send it. */
+  /** The record's current state was sent, so neither a push nor the round needs to send it again. */
   #sent(path: Path): void {
     this.#pending.delete(path);
     this.#round?.sent(path);
   }
 
-  /** Records to be copied whatever the clocks say, after a guard alarm. */
+  /** Sends records that the peer must copy regardless of the clocks, after a consistency guard alarm. */
   copy(records: readonly SentRecord[]): void {
     this.#outbox.sendCopies(records);
   }
 
   // ---------------------------------------------------------------- rounds
 
-  /** True when a round would have something to bring. */
+  /** Whether a round would have something to send. */
   #isMissingSomething(): boolean {
     const { behind } = this.#link.peer;
     return !behind.isEmpty && (this.#walked.isEmpty || !this.#walked.contains(behind));
@@ -174,21 +181,21 @@ export class Sender {
     this.#begin(now);
   }
 
-  /** What was written under another token is not told; the round ends without a claim, and there is none like it again. */
+  /** Ends the round without `complete`, because writes made under another token may not be sent. It is not retried. */
   #withhold(): void {
     this.#core.count('round: withheld, outside the grant');
     if (this.#round !== null) this.#walked.addAll(this.#round.target);
     this.#round = null;
   }
 
-  // ---------------------------------------------------------------- what the peer answers
+  // ---------------------------------------------------------------- replies from the peer
 
-  /** All up to that number has been taken in there. */
+  /** The peer has applied all messages up to `upTo`, but they are not durable yet. */
   arrived(upTo: number): void {
     this.#outbox.arrived(upTo);
   }
 
-  /** All up to that number is durable there. `isRefused`: something of that message itself was not taken; it implies nothing. */
+  /** All messages up to `upTo` are durable on the peer. If `isRefused`, it refused at least part of message `upTo`. */
   acknowledged(upTo: number, isRefused: boolean, now: Now): void {
     const { peer } = this.#link;
     for (const { dots, target } of this.#outbox.acknowledged(upTo, isRefused)) {
@@ -203,7 +210,7 @@ export class Sender {
   #completed(target: Clock, now: Now): void {
     const gained = new Clock();
     const { role, identity } = this.#core;
-    // ⚑ leaf-own: a leaf completes for its own actors only. What it holds of others has been sent and acknowledged dot by dot.
+    // ⚑ leaf-own: a leaf completes only its own actors. Other writers' dots were sent and acknowledged individually.
     target.forEach((actor, from, to) => {
       if (role === 'member' || identity.isOwn(actor)) gained.add(actor, from, to);
       else this.#walked.add(actor, from, to);
@@ -217,25 +224,25 @@ export class Sender {
     else this.#rest();
   }
 
-  /** The peer has all that is here. */
+  /** The peer has everything that is here. */
   #rest(): void {
     this.#roundMs = Number.POSITIVE_INFINITY;
     this.relays.hasBegun = true;
   }
 
-  /** Again later, and later each time: what the peer cannot take now it may not be able to take for long. */
+  /** Retries with exponential backoff, because the reason for the refusal may persist. */
   #abandon(now: Now): void {
     this.#core.count('round: refused by the peer');
-    // Each record that the peer cannot take is refused, and the complete behind them: together they count once.
+    // The peer refuses each bad record and then the `complete`. Together they count as one refusal.
     if (this.#round === null && this.#roundMs !== Number.POSITIVE_INFINITY) return;
     this.#round = null;
     this.#roundMs = now.monoMs + (this.#later(now) - now.monoMs) * 2 ** Math.min(this.#refusals, REFUSALS_MAX);
     this.#refusals++;
   }
 
-  /** The peer has named dots that it holds, and of which the round has said nothing. */
+  /** The peer has named dots that it holds and that the round did not account for. */
   named(dots: Clock): void {
-    // Also when that round was abandoned meanwhile, as an earlier one of it was refused: nothing was completed there.
+    // The peer completed nothing. This applies even if that round was already abandoned after an earlier refusal.
     this.#outbox.forgetTargets();
     this.#round?.named(dots);
   }

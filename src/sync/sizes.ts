@@ -1,10 +1,10 @@
-/** How much goes into a frame of records. */
+/** Size estimates for filling a frame with records. */
 import type { SentRecord } from '../../crdts/record.ts';
 
-/** What a dot costs on the wire beside its payload, at most; for estimates. */
+/** Upper bound on a dot's wire size, excluding its payload. */
 const ENTRY_BYTES = 32;
 
-/** About how long a record is in a message. */
+/** Estimates the size of a record in a message. */
 export const sizeOf = ({ path, entries, causalContext }: SentRecord): number =>
   path.length +
   entries.reduce((sum, { body }) => sum + body.length + ENTRY_BYTES, 0) +

@@ -1,7 +1,8 @@
 /**
- * A moment to be in sync with: all that was here when it was noted, and all that peers had told by then.
+ * A sync point: everything that this replica had when the point was created, and everything that its peers had
+ * advertised.
  *
- * Why not wait until clocks are equal: under constant writing somebody always lacks something, so that moment need never come.
+ * Waiting for equal clocks would not work. Under constant writing, some replica always lacks something.
  */
 import type { Clock } from '../../crdts/clock.ts';
 import type { Core } from './core.ts';
@@ -12,7 +13,7 @@ export class SyncMark {
   readonly #core: Core;
   readonly #replicationBacklog: ReplicationBacklog;
   readonly #mine: Clock;
-  /** What each peer had and this replica lacked, when it was first asked about. */
+  /** What each peer had and this replica lacked when the link was first checked. */
   readonly #theirs = new Map<Link, Clock>();
 
   constructor(core: Core, replicationBacklog: ReplicationBacklog) {
@@ -21,10 +22,10 @@ export class SyncMark {
     this.#mine = core.engine.clock.clone();
   }
 
-  /** True once every connected peer has what was here, and this replica what they had; there has to be one. */
+  /** True once at least one peer is connected, every peer has what was here, and this replica has what they had. */
   isReached(): boolean {
     const links = [...this.#core.links.values()];
-    // All are looked at, so that the first call notes all of them.
+    // Check every link without short-circuiting, so that the first call records all their clocks.
     return links.length > 0 && links.map((link) => this.#isMet(link)).every(Boolean);
   }
 

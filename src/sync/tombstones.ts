@@ -1,15 +1,16 @@
 /**
- * When a delete may be forgotten. A ghost is dropped by its holder alone, when nobody can need it any more:
+ * Garbage collection of tombstones. Each replica decides by itself when to drop one:
  *
- * ⚑ ghost-known: every member's clock contains it, as told here, and its record has no residue here.
+ * ⚑ ghost-known: every member's advertised clock contains the tombstone, and its record has no causal context here.
  *
- * The mark that a counter's reset leaves waits for more (reset-tombstones.ts). A leaf knows too few clocks: it asks a member, and drops what
- * it is told is stable.
+ * A counter's reset tombstone has further conditions (reset-tombstones.ts). A leaf does not know all members' clocks,
+ * so it asks a member and drops the tombstones reported as stable.
  *
- * What keeps a ghost is found and named by `#waits` alone: it decides what is dropped, and answers whoever asks why not.
+ * `#waits` is the single source of the reasons to keep a tombstone. It drives both collection and diagnostics.
  *
- * What was dropped is remembered as the actor's floor (Engine.dropGhost), which makes rounds to those who missed it slow.
- * Dropping too late costs 30 bytes; dropping too early, for a member that comes back from a backup, is healed by `alive`.
+ * Dropping a tombstone raises its actor's GC watermark (Engine.dropTombstone), so peers that missed it get a full
+ * anti-entropy round. Dropping late costs 30 bytes. If a tombstone is dropped too early, as for a member restored from
+ * a backup, the full round repairs the difference.
  */
 import { Clock, dotsOf } from '../../crdts/clock.ts';
 import type { Dot } from '../../crdts/dot.ts';
@@ -20,18 +21,18 @@ import { decodeClock, encodeClock, type Link } from './link.ts';
 import { type Grounds, isMark, ResetTombstones, type MarkWait } from './reset-tombstones.ts';
 import type { PeerClock } from './peer-clock.ts';
 
-/** Ghosts looked at in one sweep; the next goes on where it stopped. */
+/** Tombstones examined per sweep. The next sweep continues from there. */
 const TOMBSTONES_A_SWEEP = 500;
-/** Of which one is told at a time; versions that look at more in a sweep ask about so many. */
+/** Tombstones handled per `ask-stable` or `stable` message. Versions with larger sweeps ask about this many. */
 const TOMBSTONES_A_QUESTION = 1_000;
 
-/** One thing that a ghost is kept for. */
+/** A reason to keep a tombstone. */
 export type Wait =
-  /** The clock of this member is not known to contain it. `isMet` false: it was not met in this run, so nothing is known of it. */
+  /** This member's clock is not known to contain it. `isMet` is false if the member has not connected in this run. */
   | { readonly for: 'member'; readonly node: string; readonly isMet: boolean }
-  /** Its record is covered by more than the clock, until a round completes. */
+  /** Its record has causal context, which is pruned when a round completes. */
   | { readonly for: 'residue' }
-  /** This is a leaf: a member has to say that it is stable. */
+  /** This node is a leaf, and a member must report the tombstone as stable. */
   | { readonly for: 'word' }
   | MarkWait;
 
@@ -41,7 +42,7 @@ interface HeldTombstone {
   readonly entry: Entry;
 }
 
-/** Another member, and the last clock of it that is known. */
+/** Another member and its last known clock. */
 export interface Other {
   readonly node: string;
   readonly clock: PeerClock | undefined;
@@ -49,7 +50,7 @@ export interface Other {
 
 export interface TombstoneTally {
   readonly kept: number;
-  /** Those of them that some member does not know. */
+  /** The kept tombstones that some member is not known to have. */
   readonly blocked: number;
 }
 
@@ -62,7 +63,7 @@ export class Tombstones {
   readonly #members = new Map<string, PeerClock>();
   #blockedBy: readonly string[] = [];
   #after: Dot | undefined;
-  /** Of the look around that is under way, and of the last one. */
+  /** Counts for the current pass over all tombstones, and for the last complete pass. */
   #tally: TombstoneTally = NO_TOMBSTONES;
   #tallied: TombstoneTally = NO_TOMBSTONES;
 
@@ -77,8 +78,8 @@ export class Tombstones {
   }
 
   /**
-   * One look at some of the ghosts. Drops those that may go; asks a member when this is a leaf. True when it dropped some
-   * and there are more: then the next look should come soon.
+   * Examines the next page of tombstones and drops those that may go. A leaf asks a member instead. Returns true if it
+   * dropped some and more remain, in which case the next sweep should follow soon.
    */
   sweep(now: Now): boolean {
     const { engine, role } = this.#core;
@@ -106,7 +107,7 @@ export class Tombstones {
     return droppedCount > 0 && this.#after !== undefined;
   }
 
-  /** What is kept of this page; the last one ends the look around. */
+  /** Adds one page to the counts. The last page ends the pass. */
   #count(kept: number, blocked: number): void {
     this.#tally = { kept: this.#tally.kept + kept, blocked: this.#tally.blocked + blocked };
     if (this.#after !== undefined) return;
@@ -114,23 +115,25 @@ export class Tombstones {
     this.#tally = NO_TOMBSTONES;
   }
 
-  /** How many there are, and how many of them wait for a member: as of the last look at all of them. */
+  /** The number of tombstones, and of those waiting for a member, as of the last complete pass. */
   get tally(): TombstoneTally {
     return this.#tallied;
   }
 
-  /** Members whose clock lacks a ghost of this look, or is not known. */
+  /** Records the members whose clock is unknown or lacks a tombstone of this page. */
   #noteWhoBlocks(page: readonly Dot[], others: readonly Other[]): void {
     const blocking = others.filter((other) => page.some((tombstone) => !isKnownTo([other], tombstone)));
     this.#blockedBy = blocking.map(({ node }) => node).sort();
   }
 
-  /** Members for whose sake ghosts are kept, as of the last sweep. */
+  /** The members that block tombstone collection, as of the last sweep. */
   get blockedBy(): readonly string[] {
     return this.#blockedBy;
   }
 
-  /** What the ghost is kept for, as far as is known now; nothing: the next sweep drops it, or it is none. */
+  /**
+   * Returns the known reasons to keep a tombstone. Empty if the next sweep will drop it or the dot is not a tombstone.
+   */
   waitsOf(tombstone: Dot, others: readonly Other[] = this.others()): Wait[] {
     const { role } = this.#core;
     const found = this.#find(tombstone);
@@ -153,7 +156,7 @@ export class Tombstones {
     return entry?.kind === 'ghost' ? { path, row, entry } : null;
   }
 
-  /** `ghost` is stable: drops it unless its record has residue, or it is a mark that still waits. */
+  /** Drops a stable tombstone, unless its record has causal context or it is a reset tombstone that must still wait. */
   #dropIfFree(tombstone: Dot, grounds: Grounds = 'heard'): boolean {
     const found = this.#find(tombstone);
     if (found === null) return false;
@@ -170,12 +173,12 @@ export class Tombstones {
     return false;
   }
 
-  /** A member has dropped that mark, and my clock contains what that member's was. */
+  /** A member has dropped this reset tombstone, and the local clock contains that member's clock at the time. */
   #dropVouched(mark: Dot): void {
     if (this.#core.role === 'leaf' || isKnownTo(this.others(), mark)) this.#dropIfFree(mark, 'vouched');
   }
 
-  /** What keeps a ghost that every member's clock contains; nothing: it is dropped. */
+  /** Yields the reasons to keep a tombstone that every member has. It may be dropped if there are none. */
   *#waits({ path, row, entry }: HeldTombstone, grounds: Grounds): Generator<Wait> {
     if (this.#core.engine.causalContextOf(row, path) !== null) yield { for: 'residue' };
     if (isMark(entry)) yield* this.marks.waits(row, entry, grounds);
@@ -195,8 +198,9 @@ export class Tombstones {
   }
 
   /**
-   * Of these dots, those that I would drop, or have dropped: ⚑ leaf-stable: whoever asks goes by my word, so it takes no less. Of marks,
-   * those that I have dropped, or replaced by later ones.
+   * Replies with the dots that this member would drop or has dropped. A reset tombstone is included only if it was
+   * dropped or replaced.
+   * ⚑ leaf-stable: the peer relies on the reply, so the conditions are as strict as for dropping a tombstone here.
    */
   answerStable(link: Link, dots: Uint8Array): void {
     const stable = new Clock();
@@ -211,7 +215,7 @@ export class Tombstones {
       link.say({ type: 'stable', shard: this.#core.engine.shard, dots: encodeClock(stable) }, this.#core.batch());
   }
 
-  /** It is a mark, or what it removed is known here from its record alone. */
+  /** Whether the dot is a reset tombstone, or a tombstone whose record still has causal context. */
   #isKept(dot: Dot): boolean {
     const found = this.#find(dot);
     return found !== null && (isMark(found.entry) || this.#waits(found, 'looked at').next().done !== true);
@@ -222,7 +226,9 @@ export class Tombstones {
     return found !== null && isMark(found.entry);
   }
 
-  /** A member says: these are stable, and of marks, I have dropped them. ⚑ leaf-stable: a leaf drops nothing else. */
+  /**
+   * Handles a member's list of stable tombstones and dropped reset tombstones. ⚑ leaf-stable: a leaf drops no others.
+   */
   onStable(link: Link, dots: Uint8Array): void {
     const marks: Dot[] = [];
     let count = 0;
@@ -237,8 +243,9 @@ export class Tombstones {
   // ---------------------------------------------------------------- members' clocks
 
   /**
-   * The clock of a member's newest connection stands for that member, also after it is gone. ⚑ newest-link: there may be an older one that
-   * still has something to say, or that goes on: that of a copy of its directory ends.
+   * Uses the clock of a member's newest link as that member's clock, even after the link closes.
+   * ⚑ newest-link: an older link may still deliver messages. It may also outlive the newer one, if that came from a
+   * copy of the member's directory.
    */
   chooseClock(node: string): void {
     let newest: Link | undefined;
@@ -247,17 +254,17 @@ export class Tombstones {
     if (newest !== undefined) this.#members.set(node, newest.peer);
   }
 
-  /** The last clocks of members that are known: they have to be told when mine grows. */
+  /** The last known clocks of members. The caller must update them when the local clock grows. */
   clocks(): Iterable<PeerClock> {
     return this.#members.values();
   }
 
-  /** The last clock of a member that is known, whether it is connected or not. */
+  /** The last known clock of a member, connected or not. */
   clockOf(node: string): PeerClock | undefined {
     return this.#members.get(node);
   }
 
-  /** All other members that count. */
+  /** All other members that must have a tombstone before it is dropped. */
   others(): Other[] {
     const others: Other[] = [];
     for (const node of this.#core.identity.members())
@@ -266,6 +273,9 @@ export class Tombstones {
   }
 }
 
-/** ⚑ ghost-known: as told here. Of one that was not met in this run nothing is known. */
+/**
+ * ⚑ ghost-known: judged by the advertised clocks. A member that has not connected in this run counts as lacking the
+ * dot.
+ */
 const isKnownTo = (others: readonly Other[], { actor, n }: Dot): boolean =>
   others.every(({ clock }) => clock?.has(actor, n) === true);

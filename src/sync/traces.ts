@@ -1,30 +1,32 @@
 /**
- * Which trace events belong to, along one link: so that whoever follows a request through several machines (distributed
- * tracing: Sigelman et al., *Dapper*, 2010) sees the write that it made arrive at the others.
+ * Carries trace contexts over one link, so that a distributed trace shows a write arriving on other nodes (Sigelman et
+ * al., *Dapper*, 2010).
  *
- *     write, with a context ─▶ trace(dots, context) ─▶ … ─▶ expected ─▶ records with one of the dots ─▶ effect `traced`
+ *     write with a context ─▶ trace(dots, context) ─▶ … ─▶ expected ─▶ records with one of the dots ─▶ effect `traced`
  *
- * The context is opaque here: some bytes of the surroundings of one replica for those of another. Nothing depends on it. It
- * is told only for writes that somebody traces, by members to members, right before the records that are pushed; not handed on; and
- * forgotten rather than waited for: where it is lost, a trace lacks a part.
+ * The context is opaque bytes here, and replication does not depend on it. It is sent only for traced writes, only
+ * between members, and just before the pushed records. It is never forwarded or waited for. If it is lost, the trace is
+ * incomplete.
  *
- * ⚑ bounded: it must not cost a link. A peer that takes nothing in is sent no more than `SENT_MAX`. Of what never comes no more than
- * `EXPECTED_MAX` are kept.
+ * ⚑ bounded: tracing must never overload a link. A peer that acknowledges nothing gets at most `SENT_MAX` contexts. At
+ * most `EXPECTED_MAX` contexts wait for their records.
  */
 import type { Clock } from '../../crdts/clock.ts';
 import type { SentRecord } from '../../crdts/record.ts';
 
-/** Sent since the peer has acknowledged something: 100 bytes each. */
+/** Contexts sent since the peer's last acknowledgement. Each takes 100 bytes. */
 const SENT_MAX = 64;
-/** Waiting for their records, which may have come by way of others, or never come; the oldest goes. */
+/**
+ * Contexts waiting for their records, which may have come by another route or may never come. The oldest is evicted.
+ */
 const EXPECTED_MAX = 256;
-/** Frames of records after which nobody expects them any more: each one would go on being looked for. */
+/** A context expires after this many frames of records. Otherwise every later frame would be searched for it. */
 const FRAMES_MAX = 64;
 
 interface Expected {
   readonly dots: Clock;
   readonly context: Uint8Array;
-  /** The last frame that may have them. */
+  /** The last frame in which the dots are expected. */
   readonly untilFrame: number;
 }
 
@@ -33,7 +35,7 @@ export class Traces {
   readonly #expected: Expected[] = [];
   #frame = 0;
 
-  /** True when the peer may be sent one more trace; counts it. */
+  /** Returns true if the peer may be sent another context, and counts it. */
   mayTell(): boolean {
     if (this.#sentCount >= SENT_MAX) return false;
     this.#sentCount++;
@@ -47,11 +49,11 @@ export class Traces {
   /** The peer is about to send these events. */
   expect(dots: Clock, context: Uint8Array): void {
     if (this.#expected.length >= EXPECTED_MAX) this.#expected.shift();
-    // A copy: it may be a part of a large message.
+    // Copy it, because it may be a view into a large message.
     this.#expected.push({ dots, context: context.slice(), untilFrame: this.#frame + FRAMES_MAX });
   }
 
-  /** Records have come: the contexts of those events that are the first of theirs to arrive. */
+  /** Returns the contexts that match the received records. Each context is returned once, for the first of its dots. */
   arrived(records: readonly SentRecord[]): Uint8Array[] {
     this.#frame++;
     while (this.#expected[0] !== undefined && this.#expected[0].untilFrame < this.#frame) this.#expected.shift();

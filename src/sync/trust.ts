@@ -1,9 +1,9 @@
 /**
- * What this replica believes of what a peer sends in a stream: of a member everything, of a leaf what it may do and can know (leaf-trust.ts).
- * So the receiver need not ask who sent it.
+ * Validates a peer's sync stream, so that the receiver does not depend on the peer's role. A member is trusted
+ * completely. A leaf is trusted only about what it may do and can know (leaf-trust.ts).
  *
- * Where an honest leaf may be wrong, a record or a complete is refused, and the stream goes on. Anything else ends the link: what
- * is called `check…` throws `NotPermitted` or `ClockTooLarge`.
+ * If an honest leaf could have made the mistake, the record or `complete` is refused and the stream continues. Any
+ * other violation closes the link: the `check…` methods throw `NotPermitted` or `ClockTooLarge`.
  */
 import type { Clock } from '../../crdts/clock.ts';
 import type { Actor } from '../../crdts/dot.ts';
@@ -13,29 +13,29 @@ import type { Core } from './core.ts';
 import { CLOCK_BYTES_MAX, type Link } from './link.ts';
 
 export interface Trust {
-  /** Of the residue that comes with one record. */
+  /** Size limit for the causal context of one record. */
   readonly causalContextBytesMax: number;
-  /** False: the record is refused, and the others of its message are not. */
+  /** Returns false to refuse this record without refusing the others in its message. */
   mayKeep(record: SentRecord): boolean;
-  /** Before any of these records is taken. */
+  /** Called before any of these records is applied. */
   checkRecords(records: readonly SentRecord[]): void;
-  /** Takes records in. They cover as much of the peer's clock as is believed. */
+  /** Applies records, using the trusted part of the peer's clock as their coverage. */
   join(records: readonly SentRecord[]): void;
-  /** A round begins; `actors`: those that it is for, null for all. */
+  /** Called when a round begins. `actors` are the actors that it covers, or null for all. */
   checkRound(actors: ReadonlySet<Actor> | null): void;
-  /** The peer says what is alive of `scope`: the part of it that is believed. */
+  /** Returns the trusted part of the scope of an `alive` message. */
   scopeOf(scope: Clock): Clock;
-  /** The peer says that these are dead: those that it can know of. Empties `dead`, or returns it. */
+  /** Returns the dots of `dead` that the peer can know to be dead. It either empties `dead` or returns it. */
   deadOf(dead: Clock): Clock;
-  /** `scopes`: of what the peer has said in this round what is alive. */
+  /** Checks the union of the scopes that the peer has listed in this round. */
   checkScopes(scopes: Clock): void;
-  /** Whether the peer can know what is alive at that path. */
+  /** Whether the peer can know which dots are live at this path. */
   isHeededAbout(path: Path): boolean;
-  /** The peer answers a read. */
+  /** Called when the peer answers a read. */
   checkAnswer(): void;
-  /** Of floors that the peer has told, those that are its own to tell. Called for each complete. */
+  /** Returns the GC watermarks that the peer is entitled to advertise. Called for each `complete`. */
   watermarksOf(watermarks: Clock): Clock;
-  /** Whether my clock may come to contain the target of a round. `isSlow`: the round said what is alive. */
+  /** Whether the target of a round may be added to the local clock. `isSlow` is true for a full round. */
   mayComplete(target: Clock, isSlow: boolean): boolean;
 }
 

@@ -1,12 +1,14 @@
 /**
- * What floors are for. Whoever drops a ghost remembers up to where he did, per actor (Engine.dropGhost). A peer that lacks a dot
- * below its floor may have missed a delete which nobody can tell it any more: it has to be told what is still alive instead.
+ * GC watermarks. A replica that drops a tombstone records the highest dropped dot per actor (Engine.dropTombstone). A
+ * peer that lacks a dot below the watermark may have missed a delete whose tombstone is gone. It needs a full
+ * anti-entropy round, which lists the live dots.
  *
- * Always true: floors only rise. One that is too high costs a slow round, one that is too low would bring back what was deleted.
+ * Invariant: watermarks only rise. One that is too high costs a full round. One that is too low would revive deleted
+ * data.
  */
 import type { Clock } from '../../crdts/clock.ts';
 
-/** True when some dot of `missing` may have been a ghost that was dropped. */
+/** Whether some dot of `missing` may have been a tombstone that was dropped. */
 export function isBelow(missing: Clock, watermarks: Clock): boolean {
   for (const actor of missing.actors()) {
     const first = missing.firstRun(actor, 0);

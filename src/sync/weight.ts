@@ -1,32 +1,35 @@
 /**
- * What the records of a message would take in memory, before any of it is taken: a dot is two bytes on the wire and a hundred
- * here, a record with nothing in it is no more, and the residue of one can be all gaps.
+ * Bounds the memory that a message's records would use, before they are decoded. A dot takes two bytes on the wire and
+ * a hundred in memory. An empty record is just as cheap to send, and a causal context can consist of nothing but gaps.
  *
- * A frame cannot hold enough of them to matter. A message in parts can: so it is walked over first, and nothing is kept of it.
- * The form is that of `writeRecords` (crdts/record.ts).
+ * A single frame is too small to matter. A multi-part message is scanned first, without keeping anything. The format is
+ * that of `writeRecords` (crdts/record.ts).
  */
 import { Reader, refuseUnless } from '../../crdts/bytes.ts';
 import { FRAME_BYTES_MAX } from '../protocol/messages.ts';
 
 /**
- * Records, their dots, and the actors that they name. A message over a frame has one record, with a dot for each concurrent value or for
- * each run of a process that added to a counter. So many take 200 MB while they are looked at.
+ * Total records, dots and actors per message. Decoding this many takes 200 MB. A message larger than a frame holds one
+ * record, with a dot for each concurrent value or for each process run that added to a counter.
  */
 export const ITEMS_MAX = 1_000_000;
 
 const ACTOR_BYTES = 8;
-/** In the first number of a dot: what kind it is, and whether it has an expiry (crdts/record.ts). */
+/** Flags in the first number of a dot: its kind, and whether it has an expiry (crdts/record.ts). */
 const OMITTED = 2;
 const HAS_EXPIRY = 4;
 
-/** How many of them there are; 0 of what fits into a frame. Throws `Malformed` for more than `ITEMS_MAX`, and a residue of more than `residueBytesMax`. */
+/**
+ * Returns the number of items, or 0 if the message fits into a frame. Throws `Malformed` if there are more than
+ * `ITEMS_MAX`, or a causal context exceeds `causalContextBytesMax`.
+ */
 export function checkWeight(bytes: Uint8Array, causalContextBytesMax: number): number {
   if (bytes.length <= FRAME_BYTES_MAX) return 0;
   const reader = new Reader(bytes);
   let itemsLeft = ITEMS_MAX;
   const take = (count: number): void => {
     itemsLeft -= count;
-    refuseUnless(itemsLeft >= 0, 'so many records');
+    refuseUnless(itemsLeft >= 0, 'too many records');
   };
   const actorCount = reader.varint();
   take(actorCount);
@@ -61,7 +64,7 @@ function skipClock(reader: Reader, bytesMax: number): void {
     skip(reader, ACTOR_BYTES);
     for (let bounds = 2 * reader.varint(); bounds > 0; bounds--) {
       reader.varint();
-      refuseUnless(reader.at <= end, 'so large a residue');
+      refuseUnless(reader.at <= end, 'causal context too large');
     }
   }
 }

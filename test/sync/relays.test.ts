@@ -1,4 +1,7 @@
-/** Members that cannot reach each other, with somebody between them: what one writes is at the other at once, and nobody gets anything twice for it. */
+/**
+ * Forwarding between members that cannot reach each other: a write arrives without waiting for an anti-entropy round,
+ * and no node receives it twice.
+ */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { readRecords } from '../../crdts/record.ts';
@@ -11,7 +14,7 @@ function members(world: World, count: number): WireNode[] {
   return nodes;
 }
 
-/** How often each event has gone to each node. */
+/** How many times the record was sent, over all links. */
 function copiesOf(world: World, path: string): number {
   return world.sent
     .flatMap(({ message }) => (message?.type === 'records' ? readRecords(new Reader(message.records), 1024) : []))
@@ -20,7 +23,7 @@ function copiesOf(world: World, path: string): number {
 
 const peersOf = (node: WireNode): WireNode[] => [...node.links.values()];
 
-/** A ring of four: two ways lead from the first to the third. */
+/** A ring of four members, with two routes from the first to the third. */
 function ring(world: World): [WireNode, WireNode, WireNode, WireNode] {
   const nodes = members(world, 4);
   for (const [i, node] of nodes.entries()) world.connect(node, nodes[(i + 1) % 4] as WireNode);
@@ -28,11 +31,11 @@ function ring(world: World): [WireNode, WireNode, WireNode, WireNode] {
   return nodes as [WireNode, WireNode, WireNode, WireNode];
 }
 
-/** Of each member: whom of those before it it dials. */
+/** For each member, the earlier members that it dials. */
 const topologies = fc.array(fc.array(fc.nat(), { minLength: 1, maxLength: 3 }), { minLength: 2, maxLength: 6 });
 
 describe('two hops away', () => {
-  test('a write is seen without waiting, in any topology, however long nobody wrote; and it goes to nobody twice', () => {
+  test('a write arrives immediately and only once, in any topology and after any idle time', () => {
     const property = fc.property(topologies, fc.array(fc.nat(), { maxLength: 2 }), (dialled, homes) => {
       const world = new World();
       const nodes = members(world, dialled.length + 1);
@@ -55,7 +58,7 @@ describe('two hops away', () => {
     fc.assert(property, { numRuns: runs(10), seed: 13 });
   });
 
-  test.each([1, 3])('the other way is taken when member %i of a ring falls silent', (index) => {
+  test.each([1, 3])('the other route is used when member %i of a ring goes silent', (index) => {
     const world = new World();
     const nodes = ring(world);
     const silent = nodes[index]?.name;
@@ -66,7 +69,7 @@ describe('two hops away', () => {
     expect(nodes[2].data.register('a').get()).toBe(1);
   });
 
-  test('nothing is passed on once the two have a link, and nothing is said of links that stay', () => {
+  test('forwarding stops once the two have a direct link, and unchanged links are not advertised again', () => {
     const world = new World();
     const [first, , third] = ring(world);
     world.connect(first, third);
@@ -78,7 +81,7 @@ describe('two hops away', () => {
     expect(world.sent.filter(({ message }) => message?.type === 'linked')).toEqual([]);
   });
 
-  test('it arrives where builds do not tell of their links', () => {
+  test('a write arrives even if peers do not advertise their links', () => {
     const world = new World();
     world.tap = ({ message, bytes }) => (message?.type === 'linked' ? null : bytes);
     const [first, , third] = ring(world);
@@ -89,7 +92,7 @@ describe('two hops away', () => {
 });
 
 describe('a write', () => {
-  test('of a leaf is at a leaf of another member without waiting', () => {
+  test('from a leaf immediately reaches a leaf of another member', () => {
     const world = new World();
     const [first, second] = members(world, 2) as [WireNode, WireNode];
     const [writer, reader] = [world.node('writer', { role: 'leaf' }), world.node('reader', { role: 'leaf' })];
@@ -102,7 +105,7 @@ describe('a write', () => {
     expect(reader.data.register('a').get()).toBe(1);
   });
 
-  test('crosses a line of members without waiting, once it is known that there is no other way', () => {
+  test('immediately crosses a line of members, once they have detected that there is no other route', () => {
     const world = new World();
     const nodes = members(world, 4);
     for (let i = 1; i < nodes.length; i++) world.connect(nodes[i - 1] as WireNode, nodes[i] as WireNode);
@@ -115,7 +118,7 @@ describe('a write', () => {
     last.data.register('b').set(2);
     world.settle();
     expect([last.data.register('a').get(), first.data.register('b').get()]).toEqual([1, 2]);
-    // As long as somebody writes, and anew after a pause.
+    // After a long pause, the route is detected again.
     world.run(120_000);
     first.data.register('c').set(3);
     world.run(1_000);
@@ -124,13 +127,13 @@ describe('a write', () => {
     expect(last.data.register('d').get()).toBe(4);
   });
 
-  test('goes to each member of a full mesh once, also after one of them was late', () => {
+  test('is sent once to each member of a full mesh, even after one link was delayed', () => {
     const world = new World();
     const nodes = members(world, 4);
     for (const a of nodes) for (const b of nodes) if (a.name < b.name) world.connect(a, b);
     world.run(2_000);
     const [first, second, third] = nodes as [WireNode, WireNode, WireNode];
-    // Nothing gets from the first to the third for a while: others bring it.
+    // Hold back messages from the first member to the third, so that other members deliver the write.
     const held: (() => void)[] = [];
     world.tap = (sent) => {
       if (sent.from !== first.name || sent.to !== third.name) return sent.bytes;
