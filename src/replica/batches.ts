@@ -1,19 +1,21 @@
 /**
- * Which batch the store's contents belong to. What is written goes to the open batch; closed ones become durable, in order.
+ * Tracks which batch the store's contents belong to. Writes go to the open batch, and closed batches become durable in
+ * order.
  *
- *     written ─▶ open ──seal──▶ closed ──the disk has it──▶ durable
+ *     write ─▶ open ──closeBatch──▶ closed ──on disk──▶ durable
  *
- * Messages wait for the batch of what they tell (src/sync/link.ts). So nothing is told before it is durable.
+ * A message waits for the batch that holds the data it describes (src/sync/link.ts), so peers learn only of durable
+ * data.
  */
 import type { Path } from '../../crdts/path.ts';
 import type { Row } from '../../crdts/record.ts';
 import type { Key, OrderedStore, RangeOptions } from '../../crdts/store.ts';
 
-/** Paths noted as changed in one batch; a feed that misses some walks the dot index instead. */
+/** Changed paths recorded per batch. Beyond this, change feeds walk the dot index instead. */
 const CHANGED_PATHS_MAX = 100_000;
 
 export class Batches {
-  /** There is something in the open batch. */
+  /** The open batch is not empty. */
   isDirty = false;
   /** The number of the last batch that is durable. */
   durable = 0;
@@ -21,12 +23,12 @@ export class Batches {
   #changed: Path[] = [];
   #changedBefore: Path[] | null = [];
 
-  /** The batch that all of the store's contents, as they are now, will be durable with. */
+  /** The number of the batch whose commit makes the store's current contents durable. */
   get last(): number {
     return this.isDirty ? this.#open : this.#open - 1;
   }
 
-  /** How many are closed and not durable yet. */
+  /** The number of batches that are closed but not yet durable. */
   get aheadCount(): number {
     return this.#open - 1 - this.durable;
   }
@@ -43,13 +45,13 @@ export class Batches {
     return this.#open++;
   }
 
-  /** Paths that were changed in the batch that was closed last, as often as they were; null: too many. */
+  /** The paths changed in the last closed batch, once per change. Null if there were too many. */
   get changedPaths(): Path[] | null {
     return this.#changedBefore;
   }
 }
 
-/** False when only ghosts came or went, which no reader sees. */
+/** False if only tombstones were added or removed, which readers do not see. */
 const isLiveChanged = (before: Row, after: Row): boolean => hasMoreLive(after, before) || hasMoreLive(before, after);
 
 function hasMoreLive(one: Row, other: Row): boolean {
@@ -57,7 +59,7 @@ function hasMoreLive(one: Row, other: Row): boolean {
   return false;
 }
 
-/** Passes everything on, and notes when something was written. */
+/** Wraps a store and marks the open batch as dirty on every write. */
 export class WatchedStore implements OrderedStore {
   readonly isCopying: boolean;
   readonly #store: OrderedStore;

@@ -1,14 +1,14 @@
 /**
- * How two replicas learn what the other has seen: they compare clocks when they meet, and tell what they learn from then on.
+ * Lets two replicas learn each other's clocks. They compare clocks when they connect, and advertise changes afterwards.
  *
- *     hello       hashes of my clock and floors. What is equal is not asked for.
+ *     hello       hashes of the clock and the GC watermarks; equal ones are not requested
  *     ask ──────▶ hashes of buckets of actors
- *     entries ◀── of buckets that differ, all that the peer has; of the others nothing, since they are equal
- *     told ─────▶ later, now and then: what I have learned from others, so that the peer does not send it as well
+ *     entries ◀── the peer's entries for the buckets that differ
+ *     told ─────▶ periodically: dots learned from other nodes, so that the peer does not send them too
  *
- * Both sides ask, each for itself. So a link is ready once my question was answered, and the peer's was asked.
+ * Each side sends its own `ask`. A link is ready once the local `ask` has been answered and the peer's has arrived.
  *
- * Always true: what a peer was not told of is on its link's list (`untold`), or in the answer that is still to come.
+ * Invariant: every dot not yet advertised to a peer is in its link's `unadvertised` clock or in the pending answer.
  */
 import { Clock } from '../../crdts/clock.ts';
 import { hashOf } from '../../crdts/hashed-clock.ts';
@@ -21,15 +21,15 @@ import { decodeClock, encodeClock, type Link } from '../sync/link.ts';
 import { isLeaf } from './leaves.ts';
 import type { Reach } from './reach.ts';
 
-/** A share of the round delay after which peers are told what came from others, so that they do not send it as well. */
+/** Dots from other nodes are advertised after this fraction of the round delay, so that peers do not send them too. */
 const ADVERTISED_SHARE = 0.4;
 
 export interface ComparingParts {
   readonly core: Core;
   readonly reach: Reach;
-  /** What the peer's clock contains is known; not before may anyone reckon with it. */
+  /** Called when the peer's clock is known. It must not be used earlier. */
   readonly compared: (link: Link) => void;
-  /** The peer has asked its question, and mine was answered before. */
+  /** Called when the peer's `ask` arrives after the local one has been answered. */
   readonly asked: (link: Link) => void;
 }
 
@@ -42,17 +42,17 @@ export class Comparing {
     this.#core = parts.core;
   }
 
-  /** What a hello says of my clock. */
+  /** The hashes for this node's hello. */
   hashes(): Pick<Hello, 'clockHash' | 'floorsHash'> {
     return { clockHash: hashBytes(this.#core.engine.clock), floorsHash: hashBytes(this.#parts.reach.watermarks()) };
   }
 
-  /** The peer has said hello. */
+  /** Starts the comparison after the peer's hello. */
   begin(link: Link, hello: Hello): void {
     const { engine } = this.#core;
     const isClockEqual = isHashOf(hello.clockHash, engine.clock);
     const isWatermarksEqual = isHashOf(hello.floorsHash, engine.watermarks);
-    // From here on the peer's clock is taken to be mine as it is now, but for what the answer says.
+    // Assume that the peer's clock equals the current local clock. The answer corrects the buckets that differ.
     link.peer.replaceByMine();
     if (isClockEqual && isWatermarksEqual) this.#compared(link);
     else link.state = 'comparing';
@@ -65,12 +65,12 @@ export class Comparing {
     link.say(ask, this.#core.batch());
   }
 
-  /** Throws `AskRepeated`. */
+  /** Handles the peer's `ask`. Throws `AskRepeated`. */
   asked(link: Link, ask: Ask): void {
-    if (link.isAsked) throw new HearsayError('AskRepeated', 'a peer asked for clocks twice');
+    if (link.isAsked) throw new HearsayError('AskRepeated', 'The peer asked for clocks twice.');
     link.isAsked = true;
     if (ask.clock !== null || ask.floors !== null) this.#answer(link, ask);
-    // ⚑ asked-first: not before: the peer takes no question of someone whose clock it does not know.
+    // ⚑ asked-first: notify only after answering. The peer rejects requests from a node whose clock it does not know.
     if (link.isReady) this.#parts.asked(link);
   }
 
@@ -78,7 +78,7 @@ export class Comparing {
     const { engine } = this.#core;
     const clock = ask.clock === null ? null : entriesFor(engine.clock, ask.clock);
     const watermarks = ask.floors === null ? null : entriesFor(this.#parts.reach.watermarks(), ask.floors);
-    // What the answer contains is told; so is what lies in buckets that are equal.
+    // The answer advertises everything: the differing buckets explicitly, and the equal ones implicitly.
     if (clock !== null) link.unadvertised.clear();
     if (watermarks !== null) link.unadvertisedWatermarks.clear();
     const entries: Entries = {
@@ -92,15 +92,15 @@ export class Comparing {
     link.say(entries, this.#core.batch());
   }
 
-  /** Throws `EntriesUnexpected`, `Malformed`, `ClockTooLarge`. */
+  /** Handles the peer's answer. Throws `EntriesUnexpected`, `Malformed` or `ClockTooLarge`. */
   answered(link: Link, entries: Entries): void {
-    if (link.state !== 'comparing') throw new HearsayError('EntriesUnexpected', 'a peer answered what was not asked');
+    if (link.state !== 'comparing') throw new HearsayError('EntriesUnexpected', 'The peer sent an unrequested clock.');
     const { clockBuckets } = entries;
     if (clockBuckets !== null)
       link.peer.replace(readWholeClock(link, entries.clock), (actor) => isInBuckets(actor, clockBuckets));
     checkAhead(link);
     checkGaps(link, this.#core.links.values());
-    // Floors only ever rise; knowing them early costs a slower round at most. A leaf's have to be its own.
+    // Raising GC watermarks early costs at most a full round. A leaf's must wait until its own actors are known.
     if (isLeaf(link)) link.earlyWatermarks = readClock(link, entries.floors);
     else this.#core.engine.raiseWatermarks(decodeClock(entries.floors));
     this.#compared(link);
@@ -111,7 +111,7 @@ export class Comparing {
     this.#parts.compared(link);
   }
 
-  /** The peer's clock has come to contain these dots, which are returned. Throws `Malformed`, `ClockTooLarge`. */
+  /** Adds the advertised dots to the peer's clock and returns them. Throws `Malformed` or `ClockTooLarge`. */
   told(link: Link, advertised: Uint8Array): Clock {
     const dots = readClock(link, advertised);
     link.peer.gainedAll(dots);
@@ -119,7 +119,7 @@ export class Comparing {
     return dots;
   }
 
-  /** Tells the peer of a ready link what it has not been told, when that is due. */
+  /** Advertises new dots on a ready link when that is due. */
   tick(link: Link, { monoMs }: Now): void {
     if (monoMs < this.nextMs(link)) return;
     link.sayUnadvertised(this.#core.engine.shard, this.#core.batch(), monoMs);
@@ -132,7 +132,7 @@ export class Comparing {
   }
 }
 
-/** What a clock is known by, where it is likely to be equal: 8 bytes. */
+/** An 8-byte hash of a clock, for comparing clocks that are probably equal. */
 export function hashBytes(clock: Clock): Uint8Array {
   const bytes = new Uint8Array(8);
   const lanes = hashOf(clock);

@@ -1,17 +1,17 @@
 /**
- * Whether contents are equal where clocks are, and what is done when they are not.
+ * Checks that replicas with equal clocks have equal contents, and starts a repair if they do not.
  *
- *     a record changes     → so does the fingerprint: the running sum over all live dots
- *     now and then         → a link that has nothing else to say tells its peer the hash of its clock, and the fingerprint
- *     clocks differ        → the link ends: the two meet again, and compare clocks anew
- *     fingerprints differ  → the guard's alarm (src/repair/guard.ts): events were lost here or there
- *     events were lost     → the sum is made anew from the records, and by how much it was wrong is noted (src/repair/record-repair.ts)
+ *     a record changes     → the fingerprint, a running sum over all live dots, is updated
+ *     periodically         → an idle link sends the hash of the clock, and the fingerprint
+ *     clocks differ        → the link closes; the nodes reconnect and compare clocks again
+ *     fingerprints differ  → the consistency guard raises an alarm (src/repair/guard.ts): one side lost events
+ *     events were lost     → the sum is recomputed and the difference is recorded (src/repair/record-repair.ts)
  *
- * Fingerprints are compared only between members, without residue that is still to come, and while no round is under way. Else
- * equal clocks do not mean equal contents.
+ * Fingerprints are compared only between members, when no causal context is waiting for events and no anti-entropy
+ * round is running. Otherwise equal clocks do not imply equal contents.
  *
- * The fingerprint is stored with each batch that changes it. So after a start it still says what was written, whatever the disk
- * has made of the records.
+ * The fingerprint is stored with every batch that changes it. After a restart it therefore describes what was written,
+ * even if the disk has corrupted the records.
  */
 import type { Path } from '../../crdts/path.ts';
 import type { Row, SentRecord } from '../../crdts/record.ts';
@@ -30,7 +30,7 @@ import { isLeaf } from './leaves.ts';
 import type { Peer } from './peer.ts';
 import { causalContextToCome } from './seen.ts';
 
-export const RECOVERING = ['Recovering', 'this replica lost events and compares clocks anew'] as const;
+export const RECOVERING = ['Recovering', 'This replica lost events and is resyncing.'] as const;
 
 export interface ContentsParts {
   readonly core: Core;
@@ -38,9 +38,9 @@ export interface ContentsParts {
   readonly hash: (bytes: Uint8Array) => Uint8Array;
   readonly senderOf: (link: Link) => Sender;
   readonly hangUp: (link: Link, code: string, reason: string) => void;
-  /** There is something to `save`, though no record was written. */
+  /** Signals that `save` has work although no record was written. */
   readonly touched: () => void;
-  /** Throws where the store cannot be read as a whole. */
+  /** Throws if part of the store is unreadable. */
   readonly refuseDamaged: () => void;
 }
 
@@ -49,10 +49,10 @@ export class Contents {
   readonly #parts: ContentsParts;
   readonly #core: Core;
   #fingerprint: Fingerprint;
-  /** By how much it changes now; one for all changes. */
+  /** Scratch value for the effect of one change, reused for all changes. */
   readonly #difference: Fingerprint;
   #isChanged = false;
-  /** null: nothing is owed. */
+  /** Null if no repair is pending. */
   #recordRepair: RecordRepair | null;
   #isOwedStored: boolean;
 
@@ -87,12 +87,12 @@ export class Contents {
     return `k${String.fromCharCode(shard >> 8, shard & 0xff)}`;
   }
 
-  /** What the fingerprint lacks until a damaged value is mended. */
+  /** Key of the fingerprint's deficit, which is stored until a corrupt value is repaired. */
   get #owedKey(): Key {
     return `${this.#key}o`;
   }
 
-  /** After each change of a record. */
+  /** Call after every change to a record. */
   changed(path: Path, before: Row, after: Row): void {
     this.#difference.clear();
     this.#difference.change(path, before, after);
@@ -102,7 +102,7 @@ export class Contents {
     this.#recordRepair?.changed(path, before, after);
   }
 
-  /** Writes down what has changed since the last batch was closed. */
+  /** Stores what has changed since the last batch was closed. */
   save(): void {
     if (!this.#isChanged) return;
     const { store } = this.#core.engine;
@@ -115,7 +115,7 @@ export class Contents {
 
   // ---------------------------------------------------------------- comparing
 
-  /** Sends the peer of a ready link a check, when one is due. */
+  /** Sends a `check` on a ready link when one is due. */
   tick({ link, sender, receiver }: Peer, { monoMs }: Now): void {
     const { pace, random } = this.#core;
     if (monoMs < link.checkMs) return;
@@ -136,13 +136,13 @@ export class Contents {
     link.say(check, this.#core.batch());
   }
 
-  /** A peer has sent a check. */
+  /** Handles a peer's `check`. */
   checked({ link, sender, receiver }: Peer, check: Check): void {
-    // Sent when all of the sender's clock was told, so where I think that clocks are equal they have to be.
+    // The peer sends it only after advertising its whole clock. If the clocks appear equal, the hashes must match.
     if (!link.isReady || !link.peer.isEqual) return;
     if (!isHashOf(check.clockHash, this.#core.engine.clock)) {
       this.#core.count('check: clocks differ');
-      return this.#parts.hangUp(link, 'ClocksDiffer', 'clocks that should be equal are not: comparing anew');
+      return this.#parts.hangUp(link, 'ClocksDiffer', 'The clocks differ unexpectedly. Comparing again.');
     }
     const isComparable =
       check.fingerprint.length > 0 &&
@@ -153,7 +153,7 @@ export class Contents {
       !this.guard.isBusy;
     if (!isComparable) return;
     if (!this.#fingerprint.equals(check.fingerprint)) this.guard.alarm(link);
-    // Equal to somebody who is well: it was the sum that was wrong.
+    // The contents match a healthy peer's, so the old sum was wrong and no value needs repair.
     else this.#endRecordRepair();
   }
 
@@ -171,19 +171,19 @@ export class Contents {
   #onLost(isRepair: boolean): void {
     const { engine, identity, links } = this.#core;
     const { hash, touched, hangUp, refuseDamaged } = this.#parts;
-    // ⚑ damage-first: what only cannot be reached is not lost, and would be from here on.
+    // ⚑ damage-first: unreadable data is not lost yet, but the steps below would lose it.
     refuseDamaged();
     const sum = new Fingerprint(hash);
     const owed = this.#fingerprint;
     const known = engine.clock.clone();
-    // By itself it only lets go of what nobody can ever read: what a newer version wrote is not damaged.
+    // Only an explicit repair also drops records that fail validation. A newer version may have written valid ones.
     engine.shrinkToHeld(
       (path, row) => sum.addRow(path, row),
       isRepair ? (path, row) => corruptionOf(engine, path, row) !== null : undefined,
     );
     identity.forget();
     owed.subtract(sum);
-    // The sum of a damage that was found before, and is not mended yet, was taken for right since.
+    // Carry over an unfinished earlier repair, because the fingerprint has excluded its deficit since then.
     if (this.#recordRepair !== null) {
       owed.add(this.#recordRepair.owed);
       known.addAll(this.#recordRepair.known);
@@ -195,7 +195,7 @@ export class Contents {
     for (const link of [...links.values()]) hangUp(link, ...RECOVERING);
   }
 
-  /** A peer whose contents differ, with clocks that are equal, has sent its own. */
+  /** Handles records from a peer whose clock is equal but whose contents differ. */
   copied(link: Link, records: readonly SentRecord[]): void {
     const recordRepair = this.#recordRepair;
     if (recordRepair === null) return;
@@ -204,7 +204,7 @@ export class Contents {
     if (recordRepair.isDone) this.#endRecordRepair();
   }
 
-  /** Some value here is not what was written, as far as is known, and no peer has said yet what it was. */
+  /** Whether a stored value appears to be corrupt and no peer has supplied the original yet. */
   get isDoubtful(): boolean {
     if (this.#recordRepair?.isDone === true) this.#endRecordRepair();
     return this.#recordRepair !== null;

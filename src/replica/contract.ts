@@ -1,19 +1,20 @@
 /**
- * The replica as its surroundings see it: events and time go in, effects come out.
+ * The interface between a replica and its platform: events and time go in, and effects come out.
  *
- * The replica (replica.ts) is synchronous and pure: it owns no timer, socket, file or random source. Two surroundings run
- * it: src/node/node.ts, with a real disk and real sockets, and src/testing, with simulated ones. Both do the same dance:
+ * The replica (replica.ts) is synchronous and does no I/O: it owns no timer, socket, file or random source. Two
+ * platforms run it: src/node/node.ts with a real disk and real sockets, and src/testing with simulated ones. Both use
+ * this loop:
  *
  *     call write / receive / tick / …
- *       → takeEffects(), carry them out in order
- *       → when isDirty: batch = seal(now); storage.commit().then(() => durable(batch, now)), and takeEffects() again
+ *       → takeEffects(), and carry them out in order
+ *       → if isDirty: batch = closeBatch(now); storage.commit().then(() => durable(batch, now)); takeEffects()
  *
- * What must hold, and what the replica relies on:
- * - Effects are carried out in order. Messages of one link arrive in the order they were sent, or not at all, and nothing
- *   arrives after a gap: a link that lost a message is closed. (The replica checks; a repeated or missing message ends the link.)
- * - `durable(n)` says that batch n and all before it are on disk. Nothing is told to any peer before it is durable: the
- *   replica holds its messages back until then, so effects may be carried out at once.
- * - After a failed commit the replica is thrown away; a new one is made from the reopened store.
+ * The platform must guarantee the following:
+ * - Effects are carried out in order. The messages of a link arrive in order and without gaps, and a link that loses
+ *   one is closed. The replica checks this and closes the link on a repeated or missing message.
+ * - `durable(n)` means that batch n and all earlier batches are on disk. The replica holds back messages until their
+ *   data is durable, so effects may be carried out immediately.
+ * - After a failed commit, the replica is discarded and a new one is created from the reopened store.
  */
 import type {
   Effect,
@@ -48,35 +49,38 @@ import type { MemberParts } from './member-parts.ts';
 import type { ClockTrouble } from './wall-clock.ts';
 
 export interface ReplicaOptions extends IdentityOptions {
-  /** `refuseDamaged`: throws where what is missing may be there, and cannot be read (src/storage/contract.ts). */
+  /** `refuseDamaged` throws if data that seems missing may only be unreadable (src/storage/contract.ts). */
   readonly store: OrderedStore & { readonly refuseDamaged?: () => void };
-  /** A collision-resistant hash of at least 16 bytes, such as the first half of SHA-256; for the fingerprint. What it gives is read before the next call. */
+  /**
+   * A collision-resistant hash of at least 16 bytes for the fingerprint, such as the first half of SHA-256. Each result
+   * is read before the next call, so its buffer may be reused.
+   */
   readonly hash: (bytes: Uint8Array) => Uint8Array;
-  /** null: it is never a member, and loads nothing that only members need. */
+  /** The code that only members need. Null for a replica that is never a member. */
   readonly memberParts: MemberParts | null;
-  /** Luck for jitter: 0 <= x < 1. */
+  /** Randomness for jitter: 0 <= x < 1. */
   readonly random: () => number;
   readonly now: Now;
-  /** Leaves only: the claims of its token, so that it writes nothing that members would not take (`NotPermitted`). */
+  /** Leaves only: the claims of the leaf's token. A write that members would reject throws `NotPermitted` locally. */
   readonly grant?: Grant | undefined;
-  /** Pace; the defaults are for a LAN. The simulator turns them. */
+  /** Timing parameters. The defaults suit a LAN, and the simulator varies them. */
   readonly pace?: Partial<Pace> | undefined;
-  /** Keep the values that are replaced, so many of them at most; absent: none are. */
+  /** Keeps overwritten values in a journal within these bounds. By default none are kept. */
   readonly journal?: JournalBounds | undefined;
-  /** The store ends with this process. */
+  /** Whether the store is lost when this process ends. */
   readonly isEphemeral?: boolean | undefined;
-  /** Records that the removal of a large container takes at a time, before others get their turn. Default 128: some 10 ms. */
+  /** Records per slice when a large container is removed. Default 128, which takes about 10 ms. */
   readonly removalRecords?: number | undefined;
-  /** When a member is suspected and when it is down, and how often heartbeats are sent; checked. Default: that of a LAN. */
+  /** Validated failure detector settings: the heartbeat interval and the suspect and down thresholds. Default: LAN. */
   readonly detector?: DetectorOptions | undefined;
 }
 
-/** One line of the table of members. */
+/** One row of the membership table. */
 export interface MemberReport extends MemberEntry {
   readonly isSelf: boolean;
-  /** It counts for N, and for when a delete may be forgotten. */
+  /** Whether it counts towards N and must have a tombstone before that is dropped. */
   readonly isCurrent: boolean;
-  /** What this node sees of it; null of itself, and of a node that left or was removed. */
+  /** This node's view of the member. Null for this node itself, and for a node that left or was removed. */
   readonly peer: PeerReport | null;
 }
 
@@ -87,162 +91,187 @@ export interface ReplicaStatus {
   readonly role: Role;
   /** 16 hexadecimal digits; null before the first write of this run. */
   readonly actor: string | null;
-  /** 32 hexadecimal digits: the sum over all live dots. Equal clocks without residue must mean equal fingerprints. */
+  /**
+   * 32 hexadecimal digits: the sum over all live dots. Replicas with equal clocks and no per-record causal context must
+   * have equal fingerprints.
+   */
   readonly fingerprint: string;
   /** 16 hexadecimal digits: a hash of the clock. */
   readonly clock: string;
   readonly actors: number;
   readonly hasResidue: boolean;
-  /** A peer has had events of this node that are not here: the disk was lost, or restored from a backup. */
+  /** A peer had events of this node that were missing here: the disk was lost, or restored from a backup. */
   readonly wentBack: boolean;
-  /** What is wrong with a wall clock, or was within the last day; null: nothing is known. */
+  /** A wall clock problem that exists or occurred within the last day. Null if none is known. */
   readonly clockTrouble: ClockTrouble | null;
-  /** All nodes that were ever members, this one included, by id. */
+  /** All nodes that were ever members, including this one, sorted by id. */
   readonly members: readonly MemberReport[];
-  /** It was away and has not caught up with a current member yet: it takes, and gives nothing. */
+  /** This node was away and has not caught up with a current member yet. It receives data but sends none. */
   readonly isReturning: boolean;
-  /** An operator removed it: it syncs with nobody until it rejoins under a new id. */
+  /** An operator removed this node. It does not sync until it rejoins under a new id. */
   readonly isRemoved: boolean;
-  /** Ids of the members for whose sake deletes are still remembered, as of the last look. */
+  /** Ids of the members that block tombstone collection, as of the last sweep. */
   readonly blockedBy: readonly string[];
   readonly sync: SyncState;
   readonly links: readonly LinkStatus[];
-  /** What happened how often since the start: frames refused, guard alarms, timestamps too far ahead, … (names in docs/internals/PROTOCOL.md). */
+  /**
+   * Event counters since the start, such as refused frames and consistency guard alarms. docs/internals/PROTOCOL.md
+   * lists the names.
+   */
   readonly counts: Readonly<Record<string, number>>;
 }
 
-/** Numbers for those who watch many nodes, beside what `ReplicaStatus` says. Nothing of it depends on how much is stored. */
+/** Metrics for monitoring, in addition to `ReplicaStatus`. Computing them does not depend on the size of the store. */
 export interface ReplicaMeasures {
-  /** Events in the clock; and of this run, those made here, and those of others that came to be known. */
+  /** Events in the clock. The next two fields count the events written here and received in this run. */
   readonly events: number;
   readonly eventsWritten: number;
   readonly eventsReceived: number;
-  /** Deletes still remembered, and those of them that wait for a member, as of the last look at all of them. */
+  /** Tombstones, and how many of them wait for a member, as of the last complete pass. */
   readonly ghosts: number;
   readonly ghostsBlocked: number;
-  /** Events that some records cover and the clock does not. */
+  /** Events that are in some record's causal context but not in the clock. */
   readonly residueEvents: number;
-  /** Waits for other members under way. */
+  /** Pending requests that wait for other members. */
   readonly requests: number;
 }
 
 export interface ReplicaCore {
   readonly node: string;
-  /** 32 hexadecimal digits; null before it belongs to one. */
+  /** 32 hexadecimal digits. Null until this node belongs to a cluster. */
   readonly cluster: string | null;
   /** An operator removed this node from its cluster. */
   readonly isRemoved: boolean;
-  /** Writes to the store since the last `seal`. */
+  /** Whether the store was written to since the last `closeBatch`. */
   readonly isDirty: boolean;
   /**
-   * Carries the edits out as events of this replica, all in the current batch; returns their dots. `trace`: 1–64 bytes for
-   * the surroundings of the members that get them by push from here.
+   * Applies the edits as events of this replica, all in the current batch, and returns their dots. `trace` is a trace
+   * context of 1–64 bytes, passed to the platforms of the members to which this replica pushes the events.
    */
   write(edits: readonly Edit[], now: Now, trace?: Uint8Array): Dot[];
   /**
-   * Removes all that lies under a prefix, in slices while time passes; it is gone at once for who reads by `removals.notes`. The
-   * effect `removed` follows, also after a restart. Throws `Overloaded`, and what `write` throws.
+   * Removes everything under a prefix, in slices over time. Readers that use `removals.notes` see it disappear at once.
+   * The effect `removed` follows, even across a restart. Throws `Overloaded` and the errors of `write`.
    */
   removeUnder(prefix: Path, now: Now): RemovalId;
-  /** Leaves only: the key prefixes to hold from now on. What is new comes with the next member; what is not wanted any more goes once a member has it. Throws `TooManyPrefixes`, `NotPermitted`. */
+  /**
+   * Leaves only: sets the key prefixes to hold. New keys arrive with the next connection to a member. Unwanted keys are
+   * evicted once a member has them. Throws `TooManyPrefixes` or `NotPermitted`.
+   */
   hold(prefixes: readonly string[], now: Now): void;
-  /** The key prefixes that a leaf was asked to hold; null: all keys. */
+  /** The key prefixes that a leaf was asked to hold, or null for all keys. */
   readonly interests: Prefixes;
-  /** Other keys lie here than those, until a member has them. */
+  /** Whether keys outside `interests` are still stored here, waiting to be evicted once a member has them. */
   readonly isLettingGo: boolean;
-  /** Closes the current batch: call right before `storage.commit()`. Returns its number, for `durable`. */
+  /** Closes the current batch and returns its number, for `durable`. Call it right before `storage.commit()`. */
   closeBatch(now: Now): number;
   durable(batch: number, now: Now): void;
   /**
-   * A connection is open in both directions; the core says hello by itself. `isDialer`: this side opened it. When two nodes
-   * dial each other at once, one of the links is closed again on both sides, with code `Duplicate`. `proven`: who is behind
-   * it, for certain; a hello that says otherwise ends the link (`NotAsProven`). Without it the hello is believed.
-   * `expected`: who had the address that was dialled; an unrelated store that answers there is refused (`ClusterMismatch`).
+   * Adds a connection that is open in both directions. The replica sends the hello itself.
+   *
+   * - `isDialer`: this side opened it. If two nodes dial each other at once, both close one of the links with
+   *   `Duplicate`.
+   * - `proven`: the peer's authenticated identity. A hello that contradicts it closes the link (`NotAsProven`). Without
+   *   it, the hello is trusted.
+   * - `expected`: the nodes known at the dialled address. An unrelated store there is refused (`ClusterMismatch`).
    */
   connect(link: LinkId, now: Now, isDialer?: boolean, proven?: Proven, expected?: Expected): void;
-  /** One message, whole, as it was sent. Never throws, whatever the bytes. */
+  /** Handles one whole message as it was sent. Never throws, whatever the bytes. */
   receive(link: LinkId, bytes: Uint8Array, now: Now): void;
-  /** Bytes of a message that is not whole yet have arrived: a sign of life. */
+  /** Reports that part of a message has arrived, which counts as a sign of life. */
   receiving(link: LinkId, now: Now): void;
-  /** The connection is gone; unknown and already closed ones are fine. */
+  /** Reports that a connection has closed. Unknown and already closed links are ignored. */
   disconnect(link: LinkId, now: Now): void;
-  /** Suspect or down: to be dialled beside its link. */
+  /** Whether a member is suspect or down, and so should be dialled even if a link exists. */
   isSuspect(node: string): boolean;
-  /** All addresses of a member were dialled once more, and none led to it. One of the grounds for holding it for down. */
+  /** Reports that dialling all addresses of a member failed again. This counts towards marking it down. */
   dialFailed(node: string, now: Now): void;
-  /** Lets time pass. Call at `nextTickMs` at the latest; earlier and more often is fine. */
+  /** Runs timers. Call it no later than `nextTickMs`. Extra calls are harmless. */
   tick(now: Now): void;
-  /** The monotonic time at which `tick` has something to do. */
+  /** The monotonic time at which `tick` next has work. */
   nextTickMs(): number;
   takeEffects(): Effect[];
-  /** Paths changed in the batch that the last `seal` closed, some more than once. Asked right after `seal`; for change feeds. null: too many. */
+  /**
+   * For change feeds: the paths changed in the last closed batch, possibly with duplicates. Call it right after
+   * `closeBatch`. Returns null if there were too many.
+   */
   takeChanged(): Path[] | null;
   status(now: Now): ReplicaStatus;
   measures(): ReplicaMeasures;
   /**
-   * Waits until so many members have these dots (a clock: of this replica), durable; this one counts when it is a member. While it is not known who counts,
-   * it waits for that. The effect `outcome` follows, at `deadlineMs` (monotonic; Infinity: never) at the latest. Throws `Overloaded`.
+   * Waits until `copies` members have these dots durably. `dots` may be a clock of this replica. This node counts if it
+   * is a member. If the membership is not known yet, the request waits for it.
+   *
+   * The effect `outcome` follows by `deadlineMs` (monotonic; Infinity for no deadline). Throws `Overloaded`.
    */
   awaitCopies(dots: readonly Dot[] | Clock, copies: Level, deadlineMs: number, now: Now): RequestId;
-  /** Waits until what so many members have of a range of paths is here; else as `awaitCopies`. */
+  /** Waits until this replica has what `copies` members hold in a range of paths. Otherwise like `awaitCopies`. */
   read(range: PathRange, copies: Level, deadlineMs: number, now: Now): RequestId;
   /**
-   * Waits until this replica has all of a clock, and, unless that is `whole`, all that every member has; else as `awaitCopies`.
+   * Waits until this replica contains `clock` and, unless `isWhole`, also everything that all members have. Otherwise
+   * like `awaitCopies`.
    */
   awaitClock(clock: Clock, isWhole: boolean, deadlineMs: number, now: Now): RequestId;
-  /** Whatever is said to be on all members is here: it is not new, nor may its disk have been put back to an older copy. */
+  /**
+   * Whether this replica has everything reported to be on all members. False if it is new or may have been restored.
+   */
   readonly isOneOfAll: boolean;
-  /** Nobody else is in its cluster, as far as is known, so it may yet join another. */
+  /** Whether this node knows no other node in its cluster, and so may still join another cluster. */
   readonly isLone: boolean;
-  /** What this replica has seen, residue included, but for what every member has as far as is known: for sessions. */
+  /** For sessions: the clock and causal contexts of this replica, minus what every member is known to have. */
   seenHere(): Clock;
-  /** Notes this moment, to ask later whether peers have what was here, and this replica what they had. */
+  /** Creates a sync point. It is reached when the peers have what was here, and this replica has what they had. */
   markSync(): { isReached(): boolean };
-  /** Nobody waits for it any more: no outcome follows. */
+  /** Cancels a request. No `outcome` effect follows. */
   cancel(request: RequestId): void;
-  /** Tells all who hold the key what somebody here says of himself. Others hear of it by the effect `presence`. */
+  /** Sends a local user's presence update to all replicas that hold the key. They emit the effect `presence`. */
   share(word: PresenceWord, now: Now): void;
-  /** All nodes that were ever members, this one included. */
+  /** All nodes that were ever members, including this one. */
   members(): readonly MemberEntry[];
-  /** Ids of the members that count, as far as they are known. */
+  /** Ids of the known members that count towards N. */
   memberIds(): ReadonlySet<string>;
-  /** True once these are all that there are: this node has the table of somebody who belongs to the cluster, or stands alone. */
+  /** Whether `memberIds` is complete: this node has the membership table of a cluster member, or stands alone. */
   readonly isCounted: boolean;
-  /** Ids of the members that have these dots, durable, as far as they told; this one once they are durable here. */
+  /** Ids of the members that have advertised these dots as durable. Includes this node once they are durable here. */
   holdersOf(dots: readonly Dot[]): string[];
-  /** Where this node takes connections, as others may dial it: URLs. Told to the others when it is news. */
+  /** Sets the URLs at which other nodes can dial this one. Changes are replicated. */
   announce(addresses: readonly string[], now: Now): void;
-  /** It waits for nobody: it founds the cluster, or an operator says that it is what is left of it. */
+  /** Stops waiting for other members: this node founds the cluster, or an operator declares it the only survivor. */
   standAlone(now: Now): void;
-  /** Begins to leave the cluster; the effect `left` follows once others have everything and know of it. */
+  /**
+   * Starts leaving the cluster. The effect `left` follows once other members have all its data and know that it left.
+   */
   leave(now: Now): void;
-  /** Gives up leaving. */
+  /** Cancels `leave`. */
   stay(now: Now): void;
-  /** Removes a node from the cluster for good. Throws `MemberUnknown`, `RemoveSelf`, `MemberAlive`. */
+  /** Removes a node from the cluster permanently. Throws `MemberUnknown`, `RemoveSelf` or `MemberAlive`. */
   remove(node: string, isForced: boolean, now: Now): void;
-  /** True when the token of this id was revoked, as far as is known here. */
+  /** Whether the token with this id is known here to be revoked. */
   isRevoked(token: string): boolean;
-  /** Revokes a token, and ends the links of leaves that came with it. Throws `InvalidToken`. */
+  /** Revokes a token and closes the links of leaves that use it. Throws `InvalidToken`. */
   revoke(token: string, now: Now): void;
-  /** Puts a token that was made on the list. Throws `InvalidToken`, `TooManyTokens`. */
+  /** Adds an issued token to the token list. Throws `InvalidToken` or `TooManyTokens`. */
   noteToken(token: TokenEntry, now: Now): void;
-  /** Tokens that were made, the oldest first. */
+  /** The issued tokens, oldest first. */
   tokens(): ListedToken[];
   /** Takes a new id after this node was removed. Throws `NotRemoved`. */
   rejoin(now: Now): void;
   /**
-   * Heals what `verify` finds: lets go of records that are damaged, makes indexes and fingerprint anew from the others, and has
-   * members send again whatever else there is. Throws `RepairNeedsPeer` when no member is connected; then nothing is done.
+   * Repairs what `verify` finds: drops corrupt records, rebuilds the indexes and the fingerprint, and fetches the
+   * missing data from members. Throws `RepairNeedsPeer`, and changes nothing, if no member is connected.
    */
   repair(now: Now): void;
-  /** Some value here is not what was written, as far as is known, and no peer has said yet what it was. */
+  /** Whether a stored value appears to be corrupt and no peer has supplied the original yet. */
   readonly isDoubtful: boolean;
-  /** For the questions of src/inspect, as of now. */
+  /** The current state, for the queries in src/inspect. */
   subject(now: Now): Subject;
-  /** Forgets what a journal of an earlier run has kept. */
+  /** Deletes the journal entries left by an earlier run. */
   clearJournal(): void;
-  /** A leaf's user has turned away, and its process may end at any time, or he is back. Nothing depends on it but how many actors there come to be. */
+  /**
+   * Reports that a leaf's user has left, so that its process may end at any time, or has come back. This affects only
+   * how many actors are created.
+   */
   setAway(isAway: boolean, now: Now): void;
-  /** Says goodbye on every link; what follows is `seal`, and the end. */
+  /** Closes every link with a `bye`. The caller then calls `closeBatch` and shuts down. */
   close(now: Now): void;
 }

@@ -1,6 +1,6 @@
 /**
- * How often something happened in this run, by name. What the names mean is in docs/internals/PROTOCOL.md. Nothing here is ever
- * stored: a new run counts from zero.
+ * Event counters by name. docs/internals/PROTOCOL.md explains the names. Counters are not stored, so each run starts
+ * from zero.
  */
 
 /** This build knows about 100 names. */
@@ -9,11 +9,13 @@ const COUNTED_OTHERWISE = 'others';
 
 export class Counts {
   readonly #counts = new Map<string, number>();
-  /** Events that the clock has gained, and those of them that were made here. */
+  /** Events added to the clock, and how many of them were written here. */
   learned = 0;
   written = 0;
 
-  /** ⚑ bounded: some names hold what a peer has said, and there may be no end of them. Those beyond `COUNTS_MAX` are counted as one. */
+  /**
+   * ⚑ bounded: some names include text from a peer, so they are unlimited. Names beyond `COUNTS_MAX` share one counter.
+   */
   count(name: string): void {
     const isRoom = this.#counts.size < COUNTS_MAX || this.#counts.has(name);
     const counted = isRoom ? name : COUNTED_OTHERWISE;

@@ -1,19 +1,21 @@
 /**
  * Restores a document that was deleted on one replica while it was edited on another.
  *
- * A delete removes the chunks that the deleter has seen. A concurrent chunk survives, but it refers to the removed ones, so no library can read it.
- * The replica that applies such a delete is the last to hold both, and it writes the removed chunks again as new events. No editor has to be open, and
- * an edit that meets no delete costs nothing extra.
+ * A delete removes the chunks that the deleter has seen. A concurrent chunk survives, but it refers to the removed
+ * ones, so no library can read it. The replica that applies such a delete is the last to hold both, and it writes the
+ * removed chunks again as new events. No editor has to be open, and an edit that meets no delete costs nothing extra.
  *
  *     A: [base] ── delete ─────────────────────────────▶ [base'] [edit]
  *     B: [base] ── edit ── [base] [edit] ── delete arrives: write base again
  *
- * A delete differs from a compaction in that it removes the root marker (crdts/chunk-path.ts). The author of a surviving chunk restores the document.
- * So does a member that is left with chunks and no root marker, because the author may stay offline.
+ * A delete differs from a compaction in that it removes the root marker (crdts/chunk-path.ts). The author of a
+ * surviving chunk restores the document. So does a member that is left with chunks and no root marker, because the
+ * author may stay offline.
  *
- * A chunk that the peer has seen may only appear to survive: if its tombstone was collected, it is removed when the anti-entropy round completes. In that
- * case the decision waits until this replica has all of the peer's events. The removed chunks are held in memory meanwhile, so a crash in that
- * interval leaves the edit unreadable unless another replica restores the document.
+ * A chunk that the peer has seen may only appear to survive: if its tombstone was collected, it is removed when the
+ * anti-entropy round completes. In that case the decision waits until this replica has all of the peer's events. The
+ * removed chunks are held in memory meanwhile, so a crash in that interval leaves the edit unreadable unless another
+ * replica restores the document.
  */
 import { documentOf, isMarker, markerPath } from '../../crdts/chunk-path.ts';
 import type { Clock } from '../../crdts/clock.ts';
@@ -29,7 +31,7 @@ import type { Link } from '../sync/link.ts';
 const WAITING_BYTES_MAX = 64 * 2 ** 20;
 
 export interface RescueParts {
-  /** A local delete of this path is in progress. */
+  /** Whether a local delete of this path is in progress. */
   readonly isDeletedHere: (path: Path) => boolean;
   readonly write: (edits: readonly Edit[]) => void;
 }
@@ -105,7 +107,8 @@ export class DocumentRescue {
     if (removed.some(({ path }) => path === root)) loss.survivors = this.#survivorsIn(document);
     if (this.#core.engine.clock.contains(awaited)) return this.#decide(document, loss);
     if (loss.survivors.every(({ entry }) => peer.has(entry.actor, entry.n))) return;
-    // The deleter cannot have seen that chunk. The chunks that the peer has seen may still be removed, so they are written again too.
+    // The deleter cannot have seen that chunk. The chunks that the peer has seen may still be removed, so they are
+    // written again too.
     for (const held of this.#liveIn(document)) {
       if (!peer.has(held.entry.actor, held.entry.n)) continue;
       loss.removed.push(held);
@@ -132,7 +135,7 @@ export class DocumentRescue {
     );
   }
 
-  /** Decides for the documents whose awaited events have arrived; `isForced`: for all. */
+  /** Decides for the documents whose awaited events have arrived, or for all documents if `isForced`. */
   sweep(isForced = false): void {
     for (const [document, loss] of this.#waiting)
       if (isForced || this.#core.engine.clock.contains(loss.awaited)) this.#decide(document, loss);
@@ -148,7 +151,7 @@ export class DocumentRescue {
       this.#parts.write(removed.map(({ path, entry }) => replaceChunks(path, new Set(), entry.body)));
       this.#core.count('document: restored');
     } catch (error) {
-      // This replica may no longer write there. That is no fault of the peer, so the link stays up.
+      // This replica may have lost permission to write there. That is not the peer's fault, so the link stays up.
       if (!(error instanceof HearsayError)) throw error;
       this.#core.count('document: not restored');
     }

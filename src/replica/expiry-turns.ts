@@ -1,25 +1,29 @@
 /**
- * Which member removes what has expired, and when: it suffices that one does. They take turns by rank, the first after a grace, the others later each.
+ * Decides when this member removes expired records. One member is enough, so they take turns by rank: the first after a
+ * grace period, and each further one a period later.
  *
- * ⚑ expiry-clock: only a member whose wall clock agrees with most of those that it is connected to, or has run on evenly since it did: one that is a day
- * ahead would delete for all. Whoever meets no other waits a month, since those may be gone for good; the only member has but its own clock.
+ * ⚑ expiry-clock: a member removes records only if its wall clock agrees with most connected members, or has run
+ * steadily since it did. A wall clock that is a day ahead would otherwise delete data for everyone. A member that
+ * reaches no other waits a month, because the others may be gone permanently. A sole member trusts its own wall clock.
  */
 import type { Core, Now } from '../sync/core.ts';
 import { SKEW_MAX_MS } from './wall-clock.ts';
 
-/** By a clock that nobody has confirmed. */
+/** The grace period if no other member has confirmed the wall clock. */
 const LONE_GRACE_MS = 30 * 86_400_000;
 
 export class ExpiryTurns {
   readonly #core: Core;
-  /** What the wall clock was ahead of the monotonic one when it agreed last. */
+  /** Wall time minus monotonic time when the wall clock last agreed with other members. */
   #agreedMs = Number.NaN;
 
   constructor(core: Core) {
     this.#core = core;
   }
 
-  /** `dueMs`: what ended before it is to be removed here; `isAgreed`: whether this clock can be gone by at all. */
+  /**
+   * Records that expired before `dueMs` are due for removal here. `isAgreed` is false if the wall clock is not trusted.
+   */
   take({ monoMs, wallMs }: Now): { readonly dueMs: number; readonly isAgreed: boolean } {
     const aheadMs = wallMs - monoMs;
     let agreeing = 0;
@@ -36,7 +40,7 @@ export class ExpiryTurns {
     return { dueMs: wallMs - graceMs, isAgreed };
   }
 
-  /** My place among the members that are connected now, by id. */
+  /** This node's position among the connected members, ordered by id. */
   #rank(): number {
     let rank = 0;
     for (const { info, isReady } of this.#core.links.values()) {

@@ -1,8 +1,9 @@
 /**
- * Removing records whose time to live has ended. They are absent from every read the moment it ends; this only frees their
- * space, by ordinary deletes of the dots seen, so a concurrent extension survives.
+ * Removes records whose time to live has ended. Reads hide them as soon as they expire, so this only frees their space.
+ * It uses ordinary deletes of the dots seen, so a concurrent extension survives.
  *
- * Members take turns (expiry-turns.ts). A leaf removes operations alone: it holds its own, and is not told when members forget them.
+ * Members take turns (expiry-turns.ts). A leaf removes only operation records: it holds its own, and does not receive
+ * the members' deletes of them.
  */
 import { type Edit, isCorruptionError } from '../../crdts/engine.ts';
 import { type Path, SYSTEM } from '../../crdts/path.ts';
@@ -15,9 +16,9 @@ import type { ExpiryTurns } from './expiry-turns.ts';
 const RECORDS_A_SWEEP = 500;
 
 export interface ExpiryParts {
-  /** null: this is a leaf. */
+  /** Null on a leaf. */
   readonly turns: ExpiryTurns | null;
-  /** Records that are being removed in any case. */
+  /** Whether the record is already being removed. */
   readonly isLeftAlone: (path: Path) => boolean;
   readonly write: (edits: readonly Edit[]) => void;
 }
@@ -25,7 +26,7 @@ export interface ExpiryParts {
 export class Expiry {
   readonly #core: Core;
   readonly #parts: ExpiryParts;
-  /** Where the next sweep goes on; undefined: at the beginning. What cannot be removed must not be all that it ever sees. */
+  /** Where the next sweep resumes, or undefined for the start. It keeps unremovable records from blocking the rest. */
   #last: { readonly expires: number; readonly path: Path } | undefined;
 
   constructor(core: Core, parts: ExpiryParts) {
@@ -52,12 +53,15 @@ export class Expiry {
     return page.map(({ path }) => path);
   }
 
-  /** Of the store's own records only operations have an end. */
+  /** Whether this node removes the record. Operation records are the only system records that expire. */
   #isMine(path: Path): boolean {
     return path.startsWith(OPERATIONS) || (this.#parts.turns !== null && !path.startsWith(SYSTEM));
   }
 
-  /** False also for one that somebody else removes, and for a record that the disk has damaged: it waits for a peer that has it, and the others do not wait for it. */
+  /**
+   * Whether the record has expired. Returns false if it is already being removed or is corrupt. A corrupt record waits
+   * for repair from a peer and does not block the others.
+   */
   #isOver(path: Path, wallMs: number): boolean {
     if (this.#parts.isLeftAlone(path)) return false;
     try {

@@ -1,29 +1,29 @@
 /**
- * A change feed: what has changed under a range of paths since a position, the newest state of each path, from memory
- * that is bounded however slow its reader is.
+ * A change feed: the latest state of each path in a range that has changed since a position. Its memory is bounded
+ * however slow the reader is.
  *
- * A position is a clock: all events seen by a reader who took everything up to there. So resuming is what sync does with
- * a peer: walk the dot index over *clock less position*, and tell each path that is met, deletes included, since a
- * delete leaves a ghost in the index. And a reader that is too slow is one that resumes: its list of changed paths
- * overflows, is thrown away, and the walk starts from the last position it took in full. The index is the buffer.
+ * A position is a clock: the events seen by a reader that has consumed everything up to that point. Resuming works like
+ * syncing with a peer. The feed walks the dot index over *clock minus position* and reports each path that it finds.
+ * This includes deletes, because they leave tombstones in the index. A slow reader also resumes: its list of changed
+ * paths overflows and is discarded, and the walk starts from its last position.
  *
- *     since ──resume──▶ walking ──────────▶ live ◀───────────────┐
- *               │                            │  list overflows: │ resume from the position
- *               └─below a floor─▶ listing ──▶┘ ─────────────────▶┘
+ *     since ──resume──▶ walking ─────────────────▶ live ──list overflows──▶ resume from the position
+ *                └──below a watermark──▶ listing ──┘
  *
- * Ghosts are dropped in the end, and their actors' floors say up to where: from a position below a floor, a delete might
- * go untold. Then everything there is gets listed, between two marks: what is not listed is not there. The same where a leaf came to hold
- * other paths meanwhile: what was written there may lie before the position.
+ * Tombstones are eventually dropped. From a position below a GC watermark, a walk could therefore miss a delete. The
+ * feed then lists the whole range between two markers, and anything not listed does not exist. It does the same after a
+ * leaf adds prefixes, because their events may precede the position.
  *
- * Always true: a reader who took all items before one, and resumes from that item's position, gets every state that it
- * has not seen; it may get some twice.
+ * Invariant: a reader that consumed all items before some item, and resumes from that item's position, gets every state
+ * that it has not seen. It may get some twice.
  *
- * One subtlety. A record may have lost a dot to an event that is not in the clock yet (residue): no walk finds that. Who
- * was reading then was told; who resumes right then was not. So a walk begun while there is residue looks again when the
- * last of it has melted: if what the clock has come to contain meanwhile lies below a floor, it lists.
+ * A record may have lost a dot to an event that is only in its causal context and not yet in the clock. A live reader
+ * is notified, but a walk cannot find the change. So if a walk begins while any causal context exists, the feed checks
+ * again once all of it is pruned. If the dots learned meanwhile are below a watermark, it lists the range.
  *
- * Left to the caller: when to read, and to hand out only what is durable: read right after `seal`, hand out after
- * `durable`. A time to live that ends is no change: it is told when the record is removed, or by whoever calls `changed`.
+ * The caller decides when to read, and must deliver only durable data: read right after `closeBatch`, and deliver after
+ * `durable`. Expiry is not a change. It is reported when the record is removed, or when the caller passes the path to
+ * `changed`.
  */
 import { malformed, Reader, Writer } from '../../crdts/bytes.ts';
 import { Clock } from '../../crdts/clock.ts';
@@ -45,16 +45,18 @@ export interface FeedSource {
 }
 
 export interface FeedOptions {
-  /** The paths to tell of: `start` <= path < `end`. */
+  /** The range of paths to report: `start` <= path < `end`. */
   readonly start: Path;
   readonly end: Path;
-  /** Where to resume; `start`: from a listing of everything; `now`: nothing but what changes from here on. */
+  /**
+   * The position to resume from. 'start' begins with a listing of the whole range. 'now' reports only future changes.
+   */
   readonly since: Clock | 'start' | 'now';
-  /** Changed paths to remember while nobody reads; at least 1. */
+  /** Changed paths to buffer between reads; at least 1. */
   readonly bufferMax: number;
 }
 
-/** The record at `path`, as it is now; empty, or without live dots, where it was removed. */
+/** The current record at `path`. It has no live dots if it was removed. */
 interface StateItem {
   readonly type: 'state';
   readonly path: Path;
@@ -64,9 +66,9 @@ interface StateItem {
 export type FeedItem = StateItem | { readonly type: 'listing-begins' } | { readonly type: 'listing-ends' };
 
 export interface FeedPage {
-  /** May be empty when there is more: reading on costs as much as before, so let others run in between. */
+  /** May be empty although more follows. The caller should yield between reads, because an empty page costs as much. */
   readonly items: readonly FeedItem[];
-  /** The position for all items but the last, and for the last. Never changed afterwards. */
+  /** `before` is the position of all items but the last, and `after` that of the last. Neither is modified later. */
   readonly before: Clock;
   readonly after: Clock;
 }
@@ -78,12 +80,12 @@ type Phase =
       readonly target: Clock;
       readonly missing: Clock;
       readonly remaining: Clock;
-      /** Met by the walk, and not told yet. */
+      /** Paths that the walk has found and not yet reported. */
       met: Path[];
     }
   | { readonly type: 'listing'; readonly target: Clock; cursor: Path; hasBegun: boolean };
 
-/** So many batches without a change in the range, and the position moves on by itself: what is elsewhere need not be walked over later. */
+/** After this many batches without a change in the range, the position advances so that later walks can skip them. */
 const QUIET_BATCHES = 256;
 
 const LIVE: Phase = { type: 'live' };
@@ -99,7 +101,7 @@ export class Feed {
   #phase: Phase = LIVE;
   #position: Clock;
   #quietCount = 0;
-  /** The clock at the last resume, while residue of that time is left. */
+  /** The clock at the last resume, if causal context existed then and has not all been pruned. */
   #unsettled: Clock | null = null;
 
   constructor(source: FeedSource, { start, end, since, bufferMax }: FeedOptions) {
@@ -112,17 +114,17 @@ export class Feed {
     else if (since !== 'now') this.#resume();
   }
 
-  /** Up to where it has told. */
+  /** The position after the last reported item. */
   get position(): Clock {
     return this.#position;
   }
 
-  /** Paths that changed, in the order they did. Called for every batch, when the clock contains it and no later one. */
+  /** Reports changed paths, in order. Call it for every batch, while the clock contains that batch and no later one. */
   changed(paths: readonly Path[]): void {
     const hadMore = this.hasMore;
     for (const path of paths) {
       if (path < this.#start || path >= this.#end || this.#hasOverflowed) continue;
-      // Still to be listed, as it is by then.
+      // The listing has yet to reach this path and will report its state then.
       if (this.#phase.type === 'listing' && path >= this.#phase.cursor) continue;
       this.#changed.add(path);
       if (this.#changed.size > this.#bufferMax) this.missed();
@@ -132,7 +134,7 @@ export class Feed {
     this.#position = this.#source.clock.clone();
   }
 
-  /** More changed than was told here: the index knows. */
+  /** Signals that some changes were not passed to `changed`. The next read finds them in the dot index. */
   missed(): void {
     this.#hasOverflowed = true;
     this.#changed.clear();
@@ -149,9 +151,9 @@ export class Feed {
   }
 
   /**
-   * The next items, from at most `limit` records or dots, up to the one whose payloads take the page beyond `bytesMax`; null
-   * when there is nothing to tell. A page is all in memory: by a number of records alone, a few readers of large values
-   * would need gigabytes.
+   * Returns the next items, or null if there are none. It examines at most `limit` records or dots, and stops after the
+   * item that takes the payloads past `bytesMax`. Without that limit, a few readers of large values would need
+   * gigabytes.
    */
   read(limit: number, bytesMax = Number.POSITIVE_INFINITY): FeedPage | null {
     this.#settle();
@@ -173,7 +175,9 @@ export class Feed {
     if (this.#isBelowWatermark(learned)) this.#list();
   }
 
-  /** Whether among `dots` there may be deletes that were forgotten here. Floors reach from 1 up. */
+  /**
+   * Whether `dots` may include deletes whose tombstones were dropped. A GC watermark covers all dots from 1 up to it.
+   */
   #isBelowWatermark(dots: Clock): boolean {
     for (const actor of dots.actors()) {
       if ((dots.firstRun(actor, 0)?.from ?? Number.POSITIVE_INFINITY) <= this.#source.unadvertisedUpTo(actor))
@@ -187,7 +191,7 @@ export class Feed {
     this.#hasOverflowed = false;
   }
 
-  /** From the position on. */
+  /** Resumes from the current position. */
   #resume(): void {
     const { clock, hasCausalContext } = this.#source;
     const missing = clock.minus(this.#position);
@@ -221,8 +225,8 @@ export class Feed {
 
   #readWalk(phase: Phase & { type: 'walking' }, limit: number, bytesMax: number): FeedPage | null {
     const { target, missing, remaining } = phase;
-    // A ghost that is dropped ahead of the walk is not met any more: only the list of changes knows of it then, and no
-    // position may say that it was told before it was.
+    // The walk misses a tombstone that is dropped ahead of it. Only the list of changed paths has that delete, so the
+    // position must not advance until it has been reported.
     const isForgetful = this.#isBelowWatermark(missing);
     if (isForgetful && this.#hasOverflowed) {
       this.#list();
@@ -242,7 +246,7 @@ export class Feed {
       items.push(item);
     }
     phase.met = phase.met.slice(items.length);
-    // The walk is ahead of what was told: the position stays until that has caught up.
+    // The walk is ahead of the reported items, so the position stays until they catch up.
     if (phase.met.length > 0) return this.#page(items, this.#position);
     const told = isForgetful ? this.#position : target.minus(remaining);
     return this.#page(items, remaining.isEmpty ? this.#goLive(told) : told);
@@ -266,7 +270,10 @@ export class Feed {
     return this.#page(items, this.#goLive(phase.target));
   }
 
-  /** `told` was told, and what changed since is in the list, unless that has overflowed. Returns the position now. */
+  /**
+   * Switches to live mode and returns the new position. Everything in `told` was reported, and later changes are in the
+   * list unless it overflowed.
+   */
   #goLive(told: Clock): Clock {
     this.#phase = LIVE;
     return this.#changed.size === 0 && !this.#hasOverflowed ? this.#source.clock.clone() : told;
@@ -294,16 +301,16 @@ export function encodePosition(position: Clock): Uint8Array {
   return writer.finish();
 }
 
-/** Throws `InvalidClock`. */
+/** Decodes a feed position. Throws `InvalidClock`. */
 export function decodePosition(bytes: Uint8Array): Clock {
   try {
     const reader = new Reader(bytes);
-    if (reader.byte() !== POSITION_FORMAT) throw malformed('not a position of a format known here');
+    if (reader.byte() !== POSITION_FORMAT) throw malformed('unknown position format');
     const position = Clock.read(reader);
-    if (!reader.done) throw malformed('a position goes on after its end');
+    if (!reader.done) throw malformed('trailing bytes in a position');
     return position;
   } catch (cause) {
-    const text = 'this is no clock to resume a feed from: pass one that came with an item, or none';
+    const text = 'Invalid feed position. Pass the clock of a feed item, or none.';
     throw new HearsayError('InvalidClock', text, {}, cause);
   }
 }

@@ -1,17 +1,17 @@
 /**
- * Which keys a leaf holds, while that changes.
+ * Manages changes to the set of keys that a leaf holds.
  *
- *     wanted   what was asked for last: what may be written
- *     held     what lies here, and is asked for in the hello. The clock is true for all of it
+ *     wanted   the prefixes last requested; only these may be written
+ *     held     the prefixes stored here and requested in the hello; the clock is valid for all of them
  *
- *     hold ──more──▶ held grows at once: the clock falls back (Engine.widen), links end, and the next member sends what is new
- *          └──less─▶ some member has all that is here ──▶ held shrinks, links end, what lies outside is let go, piece by piece
+ *     hold ──more──▶ held grows at once: the clock falls back (Engine.widen), links close, a member sends the rest
+ *          └──fewer─▶ a member has everything ──▶ held shrinks, links close, other keys are evicted in slices
  *
- * Always true: what is wanted is held.
+ * Invariant: every wanted prefix is held.
  *
- * ⚑ narrow-safe: nothing is let go before a member has it, durable: it may be the only copy.
- * ⚑ narrow-actor: from then on the leaf writes under a new actor, and completes no round for the earlier ones. A member that lacks an
- *   event of theirs would come to believe that it has it, and the leaf cannot send it any more.
+ * ⚑ narrow-safe: nothing is evicted before a member has it durably, because this may be the only copy.
+ * ⚑ narrow-actor: after narrowing, the leaf writes under a new actor and completes no round for its earlier ones.
+ * Otherwise a member would add events to its clock that the leaf can no longer send.
  */
 import { Clock } from '../../crdts/clock.ts';
 import type { Dot } from '../../crdts/dot.ts';
@@ -25,24 +25,24 @@ import type { Core, Now } from '../sync/core.ts';
 import type { ReplicationBacklog } from '../sync/replication-backlog.ts';
 import type { Link } from '../sync/link.ts';
 
-/** Of a leaf: each is looked at for every record, here and at members. */
+/** Prefixes per leaf. Every record is checked against each of them, here and on members. */
 export const PREFIXES_MAX = 100;
-/** Records that are let go at a time: some 10 ms. */
+/** Records evicted per slice: about 10 ms. */
 const SLICE_RECORDS = 500;
-/** Batches that may be on their way to the disk before the next slice. */
+/** The next slice waits while more than this many batches are not durable. */
 const BATCHES_AHEAD = 2;
 
-const CHANGED = ['PrefixesChanged', 'this leaf holds other keys from now on'] as const;
+const CHANGED = ['PrefixesChanged', 'This leaf changed its prefixes.'] as const;
 
 export interface HoldingParts {
   readonly core: Core;
   readonly replicationBacklog: ReplicationBacklog;
   readonly hangUp: (link: Link, code: string, reason: string) => void;
-  /** Writes an event that says who this node is. */
+  /** Writes this node's record as a new event. */
   readonly declare: () => Dot;
   /** Begins a run under a new actor. */
   readonly ensureActor: () => void;
-  /** Something that was deleted is still being removed, record by record. */
+  /** Whether a bulk removal is in progress. */
   readonly isRemoving: () => boolean;
   readonly touched: () => void;
 }
@@ -51,9 +51,11 @@ export class Holding {
   readonly #parts: HoldingParts;
   readonly #core: Core;
   #wanted: Prefixes;
-  /** What was held before: what of it lies outside `held` is still to be let go; undefined: nothing is. */
+  /**
+   * The previously held prefixes, whose keys outside `held` must still be evicted. Undefined if no eviction is pending.
+   */
   #leaving: Prefixes | undefined;
-  /** Members that have sent, on these links, all that they had when they were met. */
+  /** Links on which the member has sent everything that it had when it connected. */
   readonly #met = new WeakSet<Link>();
   #isEvicting = false;
 
@@ -75,13 +77,13 @@ export class Holding {
     return this.#wanted;
   }
 
-  /** Of a path that is held. */
+  /** Whether a held path is also wanted. */
   isWanted(path: Path): boolean {
     const { interests } = this.#core.identity;
     return this.#wanted === interests || pathsOf(this.#wanted).some((prefix) => path.startsWith(prefix));
   }
 
-  /** What changes now is let go, and has not changed for anybody. */
+  /** True while records are being evicted. Such changes are local and are not deletes. */
   get isEvicting(): boolean {
     return this.#isEvicting;
   }
@@ -94,15 +96,15 @@ export class Holding {
     this.#parts.touched();
   }
 
-  // ---------------------------------------------------------------- other keys than before
+  // ---------------------------------------------------------------- changing prefixes
 
-  /** Throws `TooManyPrefixes`. */
+  /** Sets the wanted prefixes. Throws `TooManyPrefixes`. */
   hold(prefixes: Prefixes): void {
     const { engine, identity } = this.#core;
     const wanted = eitherOf(prefixes, []);
     const before = identity.interests;
     if (holdsAll(this.#wanted, wanted) && holdsAll(wanted, this.#wanted)) return;
-    // Else it would ask for all of that once more, to let it go.
+    // Nothing is stored outside `wanted`, so shrink at once. Otherwise the leaf would fetch keys only to evict them.
     if (this.#leaving === undefined && holdsAll(before, wanted) && this.#isNothingBut(wanted)) {
       this.#wanted = wanted;
       this.#shrink();
@@ -110,11 +112,11 @@ export class Holding {
     }
     const held = holdsAll(before, wanted) ? before : eitherOf(before, wanted);
     if (held !== null && held.length > PREFIXES_MAX) {
-      const text = `with those that wait to be let go these are ${held.length} prefixes, and a leaf holds ${PREFIXES_MAX}: hold fewer first, and the others once a member has everything`;
+      const text = `The leaf would hold ${held.length} prefixes, including those awaiting eviction. The limit is ${PREFIXES_MAX}. Hold fewer, sync with a member, then add the rest.`;
       throw new HearsayError('TooManyPrefixes', text, { limit: PREFIXES_MAX });
     }
     if (held !== before) {
-      // What is left there of earlier times must not be taken for what was sent.
+      // Finish the pending eviction first, so that stale records are not mistaken for synced ones.
       while (this.#leaving !== undefined) this.#letGo(Number.POSITIVE_INFINITY);
       engine.widen(pathsOf(before), (actor) => identity.isOwn(actor));
       identity.hold(held);
@@ -129,19 +131,20 @@ export class Holding {
     for (const link of [...this.#core.links.values()]) this.#parts.hangUp(link, ...CHANGED);
   }
 
-  /** All that the peer had when it was met is here. */
+  /** Records that everything the peer had when it connected is here. */
   caughtUp(link: Link): void {
     this.#met.add(link);
   }
 
   #hasCaughtUp(link: Link): boolean {
-    // After a record was refused, all may have come one by one, and no round was completed.
+    // After a refused record, everything may have arrived by pushes without any round completing.
     return this.#met.has(link) || (link.isReady && link.peer.ahead.isEmpty);
   }
 
   /**
-   * Whether the peer is told nothing yet. As long as the clock is behind what was seen of some keys, each record would have to say what
-   * else covers it, and the first round of a member makes nearly all of that needless.
+   * Whether sending to the peer is postponed. After widening, the clock lags behind what was seen of the old prefixes,
+   * so each sent record would need its own causal context. The member's first round makes nearly all of that
+   * unnecessary.
    */
   isMute(link: Link, { monoMs }: Now): boolean {
     return this.#core.engine.isWidened && !this.#hasCaughtUp(link) && monoMs < this.muteUntilMs(link);
@@ -151,26 +154,26 @@ export class Holding {
     return link.openedMs + this.#core.pace.silenceMs;
   }
 
-  // ---------------------------------------------------------------- letting go
+  // ---------------------------------------------------------------- eviction
 
-  /** Fewer keys are wanted than are held, or some lie here that are not held any more. */
+  /** Whether more keys are held than wanted, or an eviction is pending. */
   get isUnsettled(): boolean {
     return this.#leaving !== undefined || !holdsAll(this.#wanted, this.#core.identity.interests);
   }
 
-  /** Lets go of what is not wanted, once a member has it. */
+  /** Starts evicting unwanted keys once a member has them. */
   advance(): void {
     if (this.#leaving !== undefined || !this.isUnsettled || this.#parts.isRemoving()) return;
     for (const link of this.#core.links.values()) if (this.#hasAll(link)) return this.#narrow();
   }
 
-  /** ⚑ narrow-safe: on its disk. */
+  /** ⚑ narrow-safe: whether the member has everything durably. */
   #hasAll(link: Link): boolean {
     const isMet = link.isReady && link.info?.role === 'member' && this.#hasCaughtUp(link);
     return isMet && this.#parts.replicationBacklog.arePaid(link) && !this.#isWithheld(link);
   }
 
-  /** Whether the peer lacks what was written here, is to be let go, and may not be told any more: the token is another one by now. */
+  /** Whether the peer lacks a local write that would be evicted and that the current token does not allow sending. */
   #isWithheld({ peer: { behind } }: Link): boolean {
     const { engine, identity } = this.#core;
     const own = new Clock();
@@ -188,7 +191,7 @@ export class Holding {
   #narrow(): void {
     const { engine, identity } = this.#core;
     this.#leaving = identity.interests;
-    // ⚑ narrow-actor: one that has never written has none to give up.
+    // ⚑ narrow-actor: a leaf that has never written has no actor to replace.
     const hasWritten = identity.isKnown || engine.actor !== null;
     identity.disown();
     engine.end();
@@ -197,7 +200,7 @@ export class Holding {
     this.#meetAnew();
   }
 
-  /** What is wanted is held, and nothing besides. */
+  /** Reduces the held prefixes to the wanted ones. */
   #shrink(): void {
     const { engine, identity } = this.#core;
     identity.hold(this.#wanted);
@@ -206,7 +209,7 @@ export class Holding {
     this.#save();
   }
 
-  /** No record lies here that is held and lies outside `wanted`. */
+  /** Whether all held records are under `wanted`. */
   #isNothingBut(wanted: Prefixes): boolean {
     const { engine, identity } = this.#core;
     for (const [start, end] of outside(identity.interests, wanted))
@@ -214,12 +217,12 @@ export class Holding {
     return true;
   }
 
-  /** `batchesAhead`: how many batches are not durable yet. */
+  /** Whether the next slice may be evicted. `batchesAhead` is the number of batches that are not durable yet. */
   isDue(batchesAhead: number): boolean {
     return this.#leaving !== undefined && batchesAhead <= BATCHES_AHEAD;
   }
 
-  /** The next slice. Throws `RecordDamaged`. */
+  /** Evicts the next slice. Throws `RecordDamaged`. */
   letGoSome(): void {
     this.#letGo(SLICE_RECORDS);
   }
@@ -244,14 +247,14 @@ export class Holding {
 
 const keyPathsOf = (prefixes: Prefixes): readonly Path[] => (prefixes ?? ['']).map((prefix) => keyRange(prefix).start);
 
-/** With what every leaf holds of the store's own records. */
+/** The path prefixes for these key prefixes, plus that of the system records, which every leaf holds. */
 export const pathsOf = (prefixes: Prefixes): readonly Path[] => [...keyPathsOf(prefixes), SYSTEM];
 
-/** The paths of keys that lie under `held` and not under `kept`, as ranges. */
+/** The path ranges of the keys that are under `held` but not under `kept`. */
 const outside = (held: Prefixes, kept: Prefixes): [start: Path, end: Path][] =>
   keyPathsOf(held).flatMap((prefix) => without(prefix, keyPathsOf(kept)));
 
-/** The paths under `prefix` that begin with none of `kept`, as ranges. */
+/** The path ranges under `prefix` that are not under any of `kept`. */
 function without(prefix: Path, kept: readonly Path[]): [start: Path, end: Path][] {
   const ranges: [Path, Path][] = [];
   let start = prefix;

@@ -1,16 +1,17 @@
 /**
- * This node's part in the membership: what it says of itself, and what it does about what the table says.
+ * This node's membership lifecycle: what it writes in its own entry, and how it reacts to the membership table.
  *
- *     announce (where it can be reached)     → its entry, one incarnation up
- *     caught up with a current member        → joining, or returning ⇒ up
- *     leave: others have all that was here   → leaving ⇒ left, and they know it
- *     remove: an operator's word             → links of the node end, on every member that hears of it
- *     the table tells something else of us   → refuted by a greater incarnation, at most once a sweep
+ *     announce (its addresses)               → its entry is rewritten with the next incarnation
+ *     caught up with a current member        → joining or returning ⇒ up
+ *     leave, and others have all its data    → leaving ⇒ left, and they know it
+ *     an operator removes a node             → every member that learns of it closes its links to that node
+ *     the table is wrong about this node     → refuted with a higher incarnation, at most once per sweep
  *
- * ⚑ returning: a node that had left, or was removed and came back, sends nothing before it has caught up with an established member: nobody
- * waited for it, so of deletes it missed the ghosts may be gone, and only a slow round tells it of them.
+ * ⚑ returning: a node that left, or was removed and came back, sends nothing until it has caught up with an established
+ * member. Tombstone collection did not wait for it, so only a full anti-entropy round can tell it which deletes it
+ * missed.
  *
- * Entries change rarely, so everything here happens in `tick` or when a system record changed, never on a hot path.
+ * Entries change rarely, so all work happens in `tick` or after a system record changes, never on a hot path.
  */
 import type { Effect, Now } from '../protocol/terms.ts';
 import type { Clock } from '../../crdts/clock.ts';
@@ -22,22 +23,22 @@ import type { Link } from '../sync/link.ts';
 import type { MemberEntry } from '../cluster/membership.ts';
 import type { Roster } from './roster.ts';
 
-const REMOVAL = ['Removed', 'you were removed from this cluster: to come back, rejoin under a new id'] as const;
-/** Told by one that was removed itself: it says nothing about the other side. */
-const OWN_REMOVAL = ['PeerRemoved', 'this node was removed from its cluster, and syncs with nobody'] as const;
+const REMOVAL = ['Removed', 'Your node was removed from the cluster. Rejoin under a new id.'] as const;
+/** Sent by a node that was itself removed. It says nothing about the receiver. */
+const OWN_REMOVAL = ['PeerRemoved', 'This node was removed from its cluster and does not sync.'] as const;
 
-/** ⚑ leave-heard: nobody would hand on what a leaf still brought to a node that has said it left. */
-const NOT_FOR_LEAVES = ['Closing', 'this node is leaving its cluster: go to another'] as const;
+/** ⚑ leave-heard: a node that has announced that it left would not pass on a leaf's writes. */
+const NOT_FOR_LEAVES = ['Closing', 'This node is leaving. Connect to another member.'] as const;
 
-const TAKEN_ID = ['NotAsProven', 'this is the id of a member: a leaf has another'] as const;
+const TAKEN_ID = ['NotAsProven', 'A leaf cannot use the id of a member.'] as const;
 
 export interface ClusterParts {
   readonly core: Core;
   readonly roster: Roster;
-  /** Takes an actor if there is none: then this node's record has been written. */
+  /** Takes an actor if there is none, which also writes this node's record. */
   readonly ensureActor: () => void;
   readonly apply: (edit: Edit) => void;
-  /** True while this node still removes what it was told to: others have to have all of that as well. */
+  /** Whether a bulk removal is in progress. A leaving node must hand over those deletes too. */
   readonly isRemoving: () => boolean;
   readonly hangUp: (link: Link, code: string, reason: string) => void;
   readonly effect: (effect: Effect) => void;
@@ -48,17 +49,17 @@ export class ClusterState {
   readonly #core: Core;
   readonly #identity: Identity;
   #isLeaving = false;
-  /** What the others have to have before it takes the next step of leaving: what was here when the last one was taken. */
+  /** The clock at the last step of leaving. Other members must contain it before the next step. */
   #owed: Clock | null = null;
-  /** It has said that it left, in this run. */
+  /** This node has written the status `left` in this run. */
   #hasLeft = false;
   #isAlone = false;
-  /** There were other members when it was told to stand alone: it is what is left of them. */
+  /** Other members existed when this node was told to stand alone, so it is the only survivor. */
   #isLeftOver = false;
-  /** In this run, with a member that knows what there is; and once more when all members knew of this one. */
+  /** Caught up in this run with a member of the cluster; and caught up again after all members knew of this node. */
   #hasCaughtUp = false;
   #hasCaughtUpAsKnown = false;
-  /** At first too: it may have been removed in an earlier run. */
+  /** Initially true, because the node may have been removed in an earlier run. */
   #isTableChanged = true;
 
   constructor(parts: ClusterParts) {
@@ -67,19 +68,19 @@ export class ClusterState {
     this.#identity = parts.core.identity;
   }
 
-  // ---------------------------------------------------------------- what this node says of itself
+  // ---------------------------------------------------------------- this node's entry
 
-  /** Where it takes connections. Its entry is written when that is news. */
+  /** Sets this node's addresses, and rewrites its entry if they changed. */
   announce(addresses: readonly string[]): void {
     this.#say({ addresses });
   }
 
-  /** It waits for nobody: it is what there is of the cluster, as an operator says or because it has nobody to meet. */
+  /** Stops waiting for other members, because an operator says so or there are none to contact. */
   standAlone(): void {
     this.#isAlone = true;
     this.#isLeftOver = this.#identity.established.size > 0;
     this.#parts.roster.standAlone();
-    // A store in which nothing was written has nothing to say to nobody.
+    // A store that was never written to has no entry to update yet.
     if (this.#identity.isKnown) this.#upIfCaughtUp(null);
     else this.#identity.intend({ status: 'up' });
   }
@@ -98,21 +99,21 @@ export class ClusterState {
     return this.#isAlone;
   }
 
-  /** True while it may send nothing to anyone. */
+  /** Whether this node must not send any data yet. */
   get isSilent(): boolean {
-    // Who has just said that it left, still has to bring that to the others.
+    // A node that has just written `left` must still send that to the others.
     return !this.#isAlone && !this.#isLeaving && this.#identity.isReturning;
   }
 
-  /** It is new, or had left: of what all members have, it may have nothing. */
+  /** Whether this member is new or had left, and so may lack data that all members have. */
   get isCatchingUp(): boolean {
     const { self, isReturning } = this.#identity;
     return this.#core.role === 'member' && !this.#isAlone && (isReturning || self.status === 'joining');
   }
 
   /**
-   * ⚑ returning: its copy does not count for reads: of what was acknowledged it may have nothing. It is new, or had left, or its disk was put
-   * back to an older copy. The last nobody can tell before it has caught up with a member.
+   * ⚑ returning: whether this copy does not count for reads, because it may lack acknowledged writes. The node is new,
+   * had left, or was restored from an older copy. A restore cannot be ruled out until it has caught up with a member.
    */
   get isBehind(): boolean {
     if (this.isCatchingUp) return true;
@@ -121,8 +122,8 @@ export class ClusterState {
   }
 
   /**
-   * Whatever is said to be on all members is here. ⚑ one-of-all: who says so has to know of this one: what it had caught up with before may
-   * be older. A leaf is none of those who are meant.
+   * Whether this replica has everything that is reported to be on all members. A leaf is not one of those members.
+   * ⚑ one-of-all: the reporter must know of this node. Catching up before that may have missed later writes.
    */
   get isOneOfAll(): boolean {
     if (this.isBehind) return false;
@@ -131,7 +132,7 @@ export class ClusterState {
     return isMember && (this.#hasCaughtUpAsKnown || this.#isLeftOver);
   }
 
-  /** All that `link`'s peer has is here now. */
+  /** Call when this replica has everything that the link's peer has. */
   caughtUp(link: Link): void {
     if (this.#parts.roster.isIn(link)) {
       this.#hasCaughtUp = true;
@@ -140,7 +141,7 @@ export class ClusterState {
     this.#upIfCaughtUp(link);
   }
 
-  /** Every other member has heard of this node, in this run or in the one before. */
+  /** Whether every other member has seen this node's latest run, which is this one or the one before. */
   #isKnownToAll(): boolean {
     const core = this.#core;
     const { node } = this.#identity;
@@ -153,10 +154,11 @@ export class ClusterState {
 
   #upIfCaughtUp(link: Link | null): void {
     const { self, isReturning } = this.#identity;
-    // ⚑ leave-heard: nor when it has just left: that it is up would be its last word, and nobody's to hear.
+    // ⚑ leave-heard: a node that has just left must not write `up`. That would be its last write, and no member would
+    // get it.
     if (this.#core.role === 'leaf' || this.#isLeaving || this.#hasLeft) return;
     const isStale = self.status === 'joining' || self.status === 'left' || isReturning;
-    // With one who was waited for, since who is new itself may know as little; where all are new, with anybody.
+    // Only an established member counts, because a new one may know as little. If all members are new, any counts.
     if (!isStale || (link !== null && !this.#parts.roster.isIn(link))) return;
     this.#core.count(isReturning ? 'member: returned' : 'member: up');
     this.#identity.caughtUp();
@@ -165,7 +167,7 @@ export class ClusterState {
 
   // ---------------------------------------------------------------- leaving
 
-  /** Begins to leave: the effect `left` follows once others have everything and know of it. */
+  /** Starts leaving. The effect `left` follows once other members have all its data and know that it left. */
   leave(): void {
     if (this.#core.role === 'leaf') return this.#parts.effect({ type: 'left' });
     this.#isLeaving = true;
@@ -174,7 +176,7 @@ export class ClusterState {
     this.#core.count('member: leaving');
   }
 
-  /** It stays after all. */
+  /** Cancels leaving. */
   stay(): void {
     if (!this.#isLeaving) return;
     this.#isLeaving = false;
@@ -187,10 +189,11 @@ export class ClusterState {
   }
 
   /**
-   * Looks whether whoever leaves may take the next step: every connected member has all that was here after the last one, and all
-   * that this node wrote; and one of them stays. What else has come since, others have: under constant writing somebody always
-   * lacks something.
-   * ⚑ leave-heard: of two that leave at once, each has to know of the other first, or both would wait for the other when they return.
+   * Takes the next step of leaving if possible. Every connected member must have this node's own writes and everything
+   * that was here after the previous step, and one of them must be staying. Later writes of other nodes are not
+   * awaited: they exist elsewhere, and under constant writing some member always lacks one.
+   * ⚑ leave-heard: if two nodes leave at once, each must learn of the other's leaving first. Otherwise they would wait
+   * for each other when they return.
    */
   #goOn(): void {
     if (this.#parts.isRemoving()) return;
@@ -221,32 +224,36 @@ export class ClusterState {
   // ---------------------------------------------------------------- removing
 
   /**
-   * An operator removes a node for good. Throws `MemberUnknown`, `RemoveSelf`, and `MemberAlive` when it is connected and
-   * `isForced` is not given.
+   * Removes a node permanently, at an operator's request. Throws `MemberUnknown`, `RemoveSelf`, or `MemberAlive` if the
+   * node is connected and `isForced` is false.
    */
   remove(node: string, isForced: boolean, now: Now): void {
     const identity = this.#identity;
     if (node === identity.node)
-      throw new HearsayError('RemoveSelf', 'this is the node itself: let it leave, or remove it from another', {
-        node,
-      });
+      throw new HearsayError(
+        'RemoveSelf',
+        'A node cannot remove itself. Let it leave, or remove it from another node.',
+        {
+          node,
+        },
+      );
     const entry = identity.nodes().get(node)?.entry;
     if (entry === undefined)
-      throw new HearsayError('MemberUnknown', `no node ${node} is known here: status lists those that are`, { node });
+      throw new HearsayError('MemberUnknown', `Unknown node ${node}. The status lists the known nodes.`, { node });
     if (entry.status === 'removed') return;
     const isConnected = [...this.#core.links.values()].some(({ info }) => info?.node === node);
     if (isConnected && !isForced)
       throw new HearsayError(
         'MemberAlive',
-        `${entry.name} is connected: let it leave by itself, or force its removal and lose what only it has`,
+        `${entry.name} is connected. Let it leave, or force its removal and lose data that only it has.`,
         { node, name: entry.name },
       );
     this.#parts.ensureActor();
     identity.remove(node, this.#parts.apply, now.wallMs);
-    this.#core.log('warn', 'a node was removed from the cluster', { node, name: entry.name });
+    this.#core.log('warn', 'node removed from the cluster', { node, name: entry.name });
   }
 
-  /** This node was removed and is invited back: under a new id, with what it holds. */
+  /** Rejoins after a removal, under a new id and with the existing data. */
   rejoin({ wallMs }: Now): void {
     const identity = this.#identity;
     const before = identity.node;
@@ -256,21 +263,21 @@ export class ClusterState {
     this.#parts.roster.forget();
     this.#isLeaving = false;
     this.#hasLeft = false;
-    // Of the old id nobody shall wait for anything, not even this node itself.
+    // Mark the old id as removed, so that no node waits for it, including this one.
     this.#parts.ensureActor();
     identity.remove(before, this.#parts.apply, wallMs);
-    // What is said on a link that began under the old id is meant for that.
-    for (const link of [...this.#core.links.values()]) this.#parts.hangUp(link, 'Renamed', 'this node has a new id');
+    // Existing links are bound to the old id.
+    for (const link of [...this.#core.links.values()]) this.#parts.hangUp(link, 'Renamed', 'This node has a new id.');
   }
 
-  // ---------------------------------------------------------------- what the table says
+  // ---------------------------------------------------------------- reacting to the table
 
   /** A system record changed. */
   tableChanged(): void {
     this.#isTableChanged = true;
   }
 
-  /** Does what follows from what has changed. Cheap when nothing has. */
+  /** Acts on pending changes. It is cheap if there are none. */
   advance(): void {
     if (this.#isLeaving) this.#goOn();
     if (!this.#hasCaughtUpAsKnown) this.#lookAround();
@@ -282,17 +289,18 @@ export class ClusterState {
     for (const link of [...this.#core.links.values()]) {
       const refusal = link.info === null ? null : this.refusalOf(link.info);
       if (refusal !== null) this.#parts.hangUp(link, ...refusal);
-      // Somebody may have become established with whom this node has caught up already: no round of his would say so again.
+      // A peer that this node has already caught up with may have become established. No further round would signal
+      // that.
       else if (link.isReady && link.peer.ahead.isEmpty) this.#upIfCaughtUp(link);
     }
   }
 
-  /** What a peer had may have come without a round of his. */
+  /** Checks for peers whose data has all arrived without a round. */
   #lookAround(): void {
     for (const link of [...this.#core.links.values()]) if (link.isReady && link.peer.ahead.isEmpty) this.caughtUp(link);
   }
 
-  /** A member ended a link because this node was removed. */
+  /** Call when a member closes a link because this node was removed. */
   toldRemoved(): void {
     if (this.#identity.isRemoved) return;
     this.#identity.toldRemoved();
@@ -304,23 +312,23 @@ export class ClusterState {
   #removed(): void {
     this.#core.log(
       'error',
-      'this node was removed from its cluster, and syncs with nobody. To come back under a new id: hearsay start --rejoin',
+      'this node was removed from its cluster and does not sync; to rejoin under a new id, run hearsay start --rejoin',
       {},
     );
     for (const link of [...this.#core.links.values()]) this.#parts.hangUp(link, ...OWN_REMOVAL);
   }
 
-  /** Why no link with who says that may be, as code and reason; null when it may. */
+  /** Returns the code and reason for refusing a link to this peer, or null to accept it. */
   refusalOf({ node, role }: Pick<MemberEntry, 'node' | 'role'>): readonly [code: string, reason: string] | null {
     if (this.#identity.isRemoved) return OWN_REMOVAL;
     if (this.#hasLeft && role === 'leaf') return NOT_FOR_LEAVES;
     const entry = this.#identity.nodes().get(node)?.entry;
     if (entry?.status === 'removed') return REMOVAL;
-    // A leaf proves its token alone, so it might take a member's id.
+    // A leaf proves only its token, so it could claim a member's id.
     return role === 'leaf' && entry?.role === 'member' ? TAKEN_ID : null;
   }
 
-  /** Once a sweep: says again what the table has wrong. */
+  /** Rewrites this node's entry if the table has it wrong. Called once per sweep. */
   sweep(): void {
     if (this.#core.role === 'leaf' || !this.#identity.isMisrepresented) return;
     this.#core.count('member: refuted');

@@ -1,12 +1,12 @@
 /**
- * What peers that are leaves may do on their links. Whoever wants to know whether a peer is trusted as a member is asks here.
+ * Enforces the permissions of peers that are leaves, and tells other modules whether a peer is trusted as a member.
  *
- *     its hello           → it gets its rights (src/cluster/grants.ts), or the link ends
- *     what members say    → `NotPermitted`
- *     its token expires   → the link ends
- *     its token is revoked, here or elsewhere → the link ends
+ *     the leaf sends its hello                 → it gets its rights (src/cluster/grants.ts), or the link closes
+ *     it sends a members-only message          → `NotPermitted`
+ *     its token expires                        → the link closes
+ *     its token is revoked, here or elsewhere  → the link closes
  *
- * A leaf without a token has the widest rights: its cluster has no key.
+ * A leaf without a token has the widest rights, because its cluster has no key.
  */
 import type { Path } from '../../crdts/path.ts';
 import { notPermitted } from '../cluster/grants.ts';
@@ -17,22 +17,22 @@ import type { MemberParts } from './member-parts.ts';
 
 const OUTSIDE_GRANT = [
   'OutsideGrant',
-  'the leaf asks for keys that its token is not for: open it with prefixes that are',
+  "The leaf's token does not cover its prefixes. Open it with prefixes that the token covers.",
 ] as const;
-const REVOCATION = ['TokenRevoked', 'the token of this leaf was revoked: ask for a new one'] as const;
-const EXPIRY = ['TokenExpired', 'the token of this leaf has expired: ask for a new one'] as const;
+const REVOCATION = ['TokenRevoked', "The leaf's token was revoked. Request a new one."] as const;
+const EXPIRY = ['TokenExpired', "The leaf's token has expired. Request a new one."] as const;
 
-/** False of who has not said hello yet. */
+/** Whether the peer is a leaf. False before its hello. */
 export const isLeaf = ({ rights }: Link): boolean => rights !== null;
 
-/** Before a message is taken that only members send. Throws `NotPermitted`. */
+/** Call before handling a members-only message. Throws `NotPermitted`. */
 export function checkIsMember(link: Link): void {
-  if (isLeaf(link)) throw notPermitted('what members tell each other');
+  if (isLeaf(link)) throw notPermitted('a members-only message');
 }
 
 export interface LeavesParts {
   readonly core: Core;
-  /** null: no leaf ever comes here. */
+  /** Null if no leaf can connect to this node. */
   readonly memberParts: MemberParts | null;
   readonly hangUp: (link: Link, code: string, reason: string) => void;
 }
@@ -40,7 +40,7 @@ export interface LeavesParts {
 export class Leaves {
   readonly tokens: Tokens;
   readonly #parts: LeavesParts;
-  /** Since links were last looked at. */
+  /** Whether a token was revoked since the links were last checked. */
   #isAnyRevoked = false;
 
   constructor(parts: LeavesParts) {
@@ -48,7 +48,7 @@ export class Leaves {
     this.tokens = new Tokens(parts.core.engine);
   }
 
-  /** The peer has said who it is. A leaf gets its rights. Returns why no link with it may be; null: it may. */
+  /** Grants a leaf its rights after its hello. Returns the reason to refuse the link, or null to accept it. */
   admit(link: Link): readonly [code: string, reason: string] | null {
     const { core, memberParts } = this.#parts;
     if (link.info?.role !== 'leaf' || memberParts === null) return null;
@@ -68,7 +68,7 @@ export class Leaves {
     this.#isAnyRevoked ||= path.startsWith(REVOKED);
   }
 
-  /** Ends the links of leaves whose token was revoked. Cheap when none was. */
+  /** Closes the links of leaves whose token was revoked. It is cheap if none was. */
   advance(): void {
     if (!this.#isAnyRevoked) return;
     this.#isAnyRevoked = false;
@@ -76,7 +76,7 @@ export class Leaves {
       if (this.#isRevoked(link)) this.#parts.hangUp(link, ...REVOCATION);
   }
 
-  /** Ends the link of a leaf whose token has expired; true then. */
+  /** Closes the link and returns true if the leaf's token has expired. */
   endExpired(link: Link, wallMs: number): boolean {
     const expiresMs = link.rights?.grant?.expiresMs ?? Number.POSITIVE_INFINITY;
     if (wallMs < expiresMs) return false;

@@ -1,19 +1,20 @@
 /**
- * What this node holds of the other members: the failure detector (detector.ts), fed from the links and the table.
+ * Tracks the liveness of other members by feeding the failure detector (detector.ts) from the links and the membership
+ * table.
  *
- *     heartbeat of a ready link      → heartbeat, and whom its sender suspects
- *     any other message of one       → sign of life
+ *     a heartbeat on a ready link    → heartbeat, with the sender's suspects
+ *     any other message on one       → sign of life
  *     a link becomes ready           → reconnected
- *     a round of dials failed        → dialFailed
+ *     all dials to a member failed   → dialFailed
  *     the table changed              → watch, forget
- *     time                           → verdicts: an effect and a line in the log; *down* ends links that are silent
+ *     time passes                    → state changes: an effect and a log line; *down* closes silent links
  *
- * Only members watch, and members only: a leaf keeps a few links of those there could be, and nothing depends on what it
- * thinks of the others. In a cluster too large for a full mesh a member watches those that it was connected with in this run;
- * of the others it could say nothing but that it does not hear them.
+ * Only members monitor, and they monitor only members. A leaf has few links, and nothing depends on its view. In a
+ * cluster too large for a full mesh, a member monitors only those that it has connected to in this run, because silence
+ * from the others means nothing.
  *
- * Beside it stands what status tells of each: bytes, and when the two were equal last. All of it is kept for members of the
- * table alone, so it is bounded by them.
+ * The module also keeps per-member statistics for the status: bytes transferred, and when the clocks were last equal.
+ * It tracks only members in the table, which bounds its memory.
  */
 import type { Effect, LinkStatus, Now, PeerReport, SyncState } from '../protocol/terms.ts';
 import type { Core } from '../sync/core.ts';
@@ -24,32 +25,32 @@ import { readIds } from '../protocol/ids.ts';
 import type { DetectorOptions, FailureDetector } from '../cluster/detector.ts';
 import type { MemberParts } from './member-parts.ts';
 
-/** Members of a full mesh: in a larger cluster there are some that this node never has a link with (src/node/neighbours.ts). */
+/** The largest full mesh. In a larger cluster, this node never links to some members (src/node/neighbours.ts). */
 const FULL_MESH_MAX = 50;
 
-/** Heartbeats that have to be missing before a link may be thought dead for a newer one's sake. */
+/** After this many missed heartbeats, a link is presumed dead and a newer one may replace it. */
 const SILENT_HEARTBEATS = 2.5;
 
 export interface LivenessParts {
   readonly core: Core;
-  /** null: nobody is ever watched here. */
+  /** Null if this node never monitors members. */
   readonly memberParts: MemberParts | null;
   readonly options: DetectorOptions;
   readonly clockOf: (node: string) => PeerClock | undefined;
-  /** How many events that clock lacks which are to come from here. */
+  /** Returns the number of events that this replica has yet to send to the peer with that clock. */
   readonly owedTo: (clock: PeerClock) => number;
   readonly hangUp: (link: Link, code: string, reason: string) => void;
   readonly effect: (effect: Effect) => void;
 }
 
-/** One member, in this run. */
+/** What is known of one member in this run. */
 interface Acquaintance {
-  /** Of its process, as of the last link that became ready. */
+  /** The nonce of its process, from the last link that became ready. */
   nonce: string | null;
-  /** It has not been met, and was not found at any of its addresses. */
+  /** It has never connected, and dialling all its addresses failed. */
   isAbsent: boolean;
   equalMs: number | null;
-  /** Over links that have ended. */
+  /** Totals over closed links. */
   bytesSent: number;
   bytesReceived: number;
 }
@@ -74,14 +75,14 @@ export class Liveness {
     return memberParts === null ? null : new memberParts.FailureDetector(this.#self, options);
   }
 
-  // ---------------------------------------------------------------- what it is told
+  // ---------------------------------------------------------------- inputs
 
   /** A system record changed, or this node's own id did. */
   tableChanged(): void {
     this.#isTableChanged = true;
   }
 
-  /** Does what follows from a change of the table. Cheap when there was none. */
+  /** Acts on a change to the table. It is cheap if there was none. */
   advance(now: Now): void {
     if (!this.#isTableChanged) return;
     this.#isTableChanged = false;
@@ -118,7 +119,7 @@ export class Liveness {
     this.#meet(link, now);
   }
 
-  /** Once for each link: it may become ready before its node is in the table. */
+  /** Takes effect once per link. A link may become ready before its node is in the table, so this is retried. */
   #meet(link: Link, now: Now): void {
     const known = link.info === null || link.isMet ? undefined : this.#acquaintances.get(link.info.node);
     if (known === undefined || link.info === null) return;
@@ -130,12 +131,12 @@ export class Liveness {
     known.isAbsent = false;
   }
 
-  /** A message has come, other than a heartbeat. */
+  /** Call for each message other than a heartbeat. */
   heard(link: Link, now: Now): void {
     if (link.isReady && link.info?.role === 'member') this.#detector?.heard(link.info.node, now.monoMs);
   }
 
-  /** `suspects`: ids of 16 bytes each. */
+  /** `suspects` is a sequence of 16-byte node ids. */
   heartbeat(link: Link, suspects: Uint8Array, now: Now): void {
     if (!link.isReady || link.info?.role !== 'member') return;
     this.#detector?.heartbeat(link.info.node, now.monoMs);
@@ -148,7 +149,7 @@ export class Liveness {
     this.#detector?.dialFailed(node, now.monoMs);
   }
 
-  /** What came of a message is done: the two may be equal by now. */
+  /** Call after handling a message. Records the time if the clocks are equal. */
   taken({ isReady, info, peer }: Link, now: Now): void {
     if (!isReady || info === null || !peer.isEqual) return;
     const known = this.#acquaintances.get(info.node);
@@ -162,7 +163,7 @@ export class Liveness {
     known.bytesReceived += bytesReceived;
   }
 
-  // ---------------------------------------------------------------- judging
+  // ---------------------------------------------------------------- liveness states
 
   tick(now: Now): void {
     const liveness = this.#detector?.tick(now) ?? [];
@@ -170,13 +171,13 @@ export class Liveness {
     for (const { peer: node, state, before, reason } of liveness) {
       const name = this.#core.identity.nodes().get(node)?.entry.name;
       this.#core.count(`verdict: ${state}`);
-      this.#core.log(state === 'down' ? 'warn' : 'info', `a member is ${state}`, { node, name, before, reason });
+      this.#core.log(state === 'down' ? 'warn' : 'info', `member is ${state}`, { node, name, before, reason });
       this.#parts.effect({ type: 'verdict', node, state, reason });
       if (state === 'down') this.#endLinks(node, reason, now);
     }
   }
 
-  /** A link that was opened a moment ago is about to prove the verdict wrong. */
+  /** Closes only silent links. A link that has just opened is about to show that the member is up. */
   #endLinks(node: string, reason: string, { monoMs }: Now): void {
     for (const link of [...this.#core.links.values()]) {
       const isSilent = monoMs - link.heardMs >= 1_000 * this.#parts.options.downAfterS;
@@ -188,26 +189,26 @@ export class Liveness {
     return this.#detector?.nextMs() ?? Number.POSITIVE_INFINITY;
   }
 
-  /** Not suspect, as far as is known here: to be asked first. */
+  /** Whether the member is neither suspect nor down. Requests go to such members first. */
   isTrusted(node: string, now: Now): boolean {
     return (this.#detector?.statusOf(node, now.monoMs)?.state ?? 'alive') === 'alive';
   }
 
-  /** True when the link may be dead: its peer is silent, or says that this node is. */
+  /** Whether the link may be dead: its peer is silent, or reports this node as silent. */
   isDoubtful(link: Link, now: Now): boolean {
     const status = link.info === null ? undefined : this.#detector?.statusOf(link.info.node, now.monoMs);
     if (status && (status.state !== 'alive' || status.isDeaf)) return true;
     return now.monoMs - link.heardMs > SILENT_HEARTBEATS * 1_000 * this.#parts.options.heartbeatS;
   }
 
-  /** Who is suspect, or down. */
+  /** The members that are suspect or down. */
   get suspects(): readonly string[] {
     return this.#detector?.suspects() ?? [];
   }
 
-  // ---------------------------------------------------------------- looking in
+  // ---------------------------------------------------------------- status
 
-  /** null: it is no other member that counts. */
+  /** Returns null unless `node` is another current member. */
   reportOf(node: string, links: readonly LinkStatus[], now: Now): PeerReport | null {
     const known = this.#acquaintances.get(node);
     if (known === undefined) return null;
@@ -236,7 +237,7 @@ export class Liveness {
     if (ready.some(({ state }) => state !== 'equal')) return 'catching up';
     const linked = new Set(ready.map(({ node }) => node));
     for (const [node, { isAbsent }] of this.#acquaintances) {
-      // Of one that was not there when this node started, no verdict is needed: nobody waits for a disk that was replaced.
+      // Do not wait for a member that has been unreachable since this node started. Its disk may have been replaced.
       if (isAbsent || linked.has(node)) continue;
       const status = this.#detector?.statusOf(node, now.monoMs);
       if (status && status.state !== 'down') return 'catching up';

@@ -1,16 +1,18 @@
 /**
- * How two nodes meet, and part. Each says hello as soon as a connection is open, and nothing else before the other's has come.
+ * Opens and closes links. Each node sends a hello as soon as the connection opens, and nothing else until the peer's
+ * hello arrives.
  *
- *     hello ─▶ not for each other: another version, cluster or shard, two leaves, a node that was removed ─▶ bye
- *           ─▶ not who it has proven to be ─▶ bye
- *           ─▶ my own id: this node itself, or a copy of its directory ─▶ bye, and one of the two takes a new id
- *           ─▶ a process that there is a link with: one of the two links goes on ─▶ bye on the other
- *           ─▶ met: clocks are compared (comparing.ts)
+ *     hello ─▶ incompatible: other version, cluster or shard, two leaves, or a removed node ─▶ bye
+ *           ─▶ contradicts the proven identity ─▶ bye
+ *           ─▶ this node's own id: itself, or a copy of its directory ─▶ bye; one of two copies takes a new id
+ *           ─▶ a process that is already linked ─▶ one link is kept; bye on the other
+ *           ─▶ accepted: clocks are compared (comparing.ts)
  *
- * A store that is alone joins the cluster of whoever says hello to it. So a node that dials the address of a known node waits
- * for the other's hello before it sends its own: the address may have been given to an unrelated store.
+ * A lone store joins the cluster of any node that sends it a hello. A node that dials a known node's address therefore
+ * waits for the peer's hello before sending its own, because an unrelated store may have taken over the address.
  *
- * Who ends a link says why. A bye tells nothing about data, so it does not wait for the disk.
+ * The side that closes a link sends the reason in a `bye`. It says nothing about data, so it does not wait for the
+ * disk.
  */
 import { type Effect, hex, type Role, unhex } from '../protocol/terms.ts';
 import { Reader, refuseUnless, toByteString, Writer } from '../../crdts/bytes.ts';
@@ -27,19 +29,19 @@ import type { Leaves } from './leaves.ts';
 import type { Reach } from './reach.ts';
 import type { Liveness } from './liveness.ts';
 
-/** Prefixes of a leaf: each is held against every path that may go there. An honest one has 100, and that of the store's own records. */
+/** Prefixes in a leaf's hello: 100 plus that of the system records. Every outgoing path is checked against each. */
 const INTERESTS_MAX = 101;
-/** A copy of this directory is believed to be running elsewhere after two links of its id live side by side for this long. */
+/** Two live links with the same node id for this many heartbeats indicate a running copy of that node's directory. */
 const CLONE_HEARTBEATS = 3;
 
-const FOUNDED = ['ClusterFounded', 'this node has come to belong to a cluster: meet it anew'] as const;
+const FOUNDED = ['ClusterFounded', 'This node has joined a cluster. Reconnect.'] as const;
 
 const UNRELATED = [
   'ClusterMismatch',
-  'an unrelated store answers at the address of a member. To add it to the cluster, start it with --join',
+  "An unrelated store answers at a member's address. To add it to the cluster, start it with --join.",
 ] as const;
 
-/** What ends links every day. */
+/** Routine close codes, which are logged at debug level. */
 const QUIET: ReadonlySet<string> = new Set(['Closing', 'Duplicate', 'PrefixesChanged']);
 
 type Refusal = readonly [code: string, reason: string];
@@ -48,7 +50,9 @@ type Refusal = readonly [code: string, reason: string];
 export interface Expected {
   /** The nodes that had this address. */
   readonly nodes: readonly string[];
-  /** The user also named it as an address to join. Then an empty store may take their place, such as one that was wiped. */
+  /**
+   * The user also gave it as an address to join. An empty store, such as a wiped one, is then accepted in their place.
+   */
   readonly isJoin: boolean;
 }
 
@@ -59,14 +63,14 @@ export interface MeetingParts {
   readonly leaves: Leaves;
   readonly reach: Reach;
   readonly liveness: Liveness;
-  /** For people. */
+  /** The node's display name. */
   readonly name: string;
-  /** 8 bytes that name this process, so that a copy of it can be told from itself. */
+  /** 8 bytes that identify this process, to distinguish a connection to itself from one to a copy. */
   readonly nonce: string;
   readonly effect: (effect: Effect) => void;
-  /** Who the peer is, is known, and the link goes on. */
+  /** Called when the peer is identified and the link is accepted. */
   readonly met: (link: Link, hello: Hello) => void;
-  /** The link is over, whoever ended it. */
+  /** Called when either side has closed the link. */
   readonly parted: (link: Link) => void;
 }
 
@@ -83,7 +87,7 @@ export class Meeting {
     this.#core = parts.core;
   }
 
-  /** A connection is open. `isDialer`: this side has opened it. */
+  /** Handles a new connection. `isDialer` means that this side opened it. */
   opened(link: Link, isDialer: boolean, now: Now, expected?: Expected): void {
     if (isDialer) this.#dialled.add(link);
     // A peer that has proven the cluster key is not unrelated.
@@ -121,9 +125,9 @@ export class Meeting {
     return first !== undefined;
   }
 
-  /** The peer has said hello. Throws `HelloRepeated`, `Malformed`. */
+  /** Handles the peer's hello. Throws `HelloRepeated` or `Malformed`. */
   greeted(link: Link, hello: Hello, now: Now): void {
-    if (link.state !== 'hello') throw new HearsayError('HelloRepeated', 'a peer said hello twice');
+    if (link.state !== 'hello') throw new HearsayError('HelloRepeated', 'The peer sent a second hello.');
     const expected = this.#expected.get(link);
     if (expected !== undefined) {
       this.#expected.delete(link);
@@ -152,10 +156,11 @@ export class Meeting {
     if (refused !== null) return this.hangUp(link, ...refused);
     link.actor = hello.actor.length === 0 ? null : (toByteString(hello.actor) as Actor);
     link.heardTime(hello.wallMs, now);
-    // Also of a link that is not kept: whoever dialled an address has to know who is behind it, or dials it for ever.
+    // Report this even for a duplicate link. Otherwise the dialler never learns which node has the address, and keeps
+    // dialling.
     this.#parts.effect({ type: 'identified', link: link.id, node, role: hello.role });
     if (!this.#isKept(link, link.info, now))
-      return this.hangUp(link, 'Duplicate', 'there is another link between the same two nodes');
+      return this.hangUp(link, 'Duplicate', 'The two nodes already have a link.');
     this.#parts.met(link, hello);
   }
 
@@ -171,11 +176,12 @@ export class Meeting {
     if (hello.versionMin > VERSION_MAX || hello.versionMax < VERSION_MIN) {
       return [
         'VersionMismatch',
-        `this node speaks protocol ${VERSION_MIN}–${VERSION_MAX}, you ${hello.versionMin}–${hello.versionMax}: upgrade the older one`,
+        `This node supports protocol ${VERSION_MIN}–${VERSION_MAX}, yours ${hello.versionMin}–${hello.versionMax}. Upgrade the older one.`,
       ];
     }
-    if (hello.role === 'leaf' && role === 'leaf') return ['LeafToLeaf', 'leaves sync with members only: join a member'];
-    if (hello.shard !== engine.shard) return ['ShardUnknown', `this node holds no shard ${hello.shard}`];
+    if (hello.role === 'leaf' && role === 'leaf')
+      return ['LeafToLeaf', 'Leaves sync only with members. Join a member.'];
+    if (hello.shard !== engine.shard) return ['ShardUnknown', `This node holds no shard ${hello.shard}.`];
     const theirs = hello.cluster.length === 0 ? null : hex(hello.cluster);
     const before = identity.cluster;
     const word = { cluster: theirs, isLone: hello.isLone };
@@ -186,31 +192,31 @@ export class Meeting {
     if (agreement === 'other') {
       return [
         'ClusterMismatch',
-        `this node belongs to cluster ${identity.cluster}, you to ${theirs}: stores of two clusters never mix`,
+        `This node is in cluster ${identity.cluster}, yours in ${theirs}. Different clusters cannot sync.`,
       ];
     }
     return null;
   }
 
-  /** This store has joined another cluster than it had told the others: they may want to come along. */
+  /** Closes the other links after this store has changed clusters, so that those peers can reconnect and follow. */
   #meetAnew(except: Link): void {
     for (const link of [...this.#core.links.values()]) if (link !== except) this.hangUp(link, ...FOUNDED);
   }
 
-  /** Why it cannot be who it says that it is. */
+  /** Returns the reason why the peer's claimed identity is impossible, or null. */
   #doubtOf({ proven }: Link, node: string, role: Role): string | null {
     if (proven !== null && (proven.node !== node || proven.role !== role))
-      return `this is ${role} ${node}, and ${proven.role} ${proven.node} was proven`;
+      return `The peer claims to be ${role} ${node} but proved ${proven.role} ${proven.node}.`;
     return node === this.#core.identity.node && role !== this.#core.role
-      ? `the node ${node} is a ${this.#core.role}`
+      ? `Node ${node} is a ${this.#core.role}.`
       : null;
   }
 
-  // ---------------------------------------------------------------- twins
+  // ---------------------------------------------------------------- duplicate links and ids
 
   /**
-   * One link per pair of processes: of several, the newest that the lesser node dialled; but never one that may be dead,
-   * beside which the peer was dialled for that reason.
+   * Keeps one link per pair of processes: the newest one dialled by the node with the lower id. A link that may be dead
+   * always yields, because the peer was redialled to replace it.
    */
   #isKept(link: Link, { node, nonce }: PeerInfo, now: Now): boolean {
     const isDialer = this.#dialled.has(link);
@@ -222,46 +228,46 @@ export class Meeting {
         isDialer === isMineTheLesser ||
         this.#parts.liveness.isDoubtful(other, now);
       if (!isNewerBetter) return false;
-      this.hangUp(other, 'Duplicate', 'there is a newer link between the same two nodes');
+      this.hangUp(other, 'Duplicate', 'A newer link between the two nodes replaces this one.');
     }
     return true;
   }
 
-  /** Somebody has my id: myself, or a process that runs on a copy of my directory. One of the two has to take a new one. */
+  /** The peer has this node's id. It is this process, or runs on a copy of its directory; then one takes a new id. */
   #metOwnId(link: Link, nonce: string): void {
-    if (nonce === this.#parts.nonce) return this.hangUp(link, 'SelfConnection', 'this is the same node');
+    if (nonce === this.#parts.nonce) return this.hangUp(link, 'SelfConnection', 'The node dialled itself.');
     this.#core.count('identity: a copy of this store is running');
-    this.hangUp(link, 'SameNode', 'a copy of this store is running under the same id: one of the two takes a new one');
+    this.hangUp(link, 'SameNode', 'A copy of this store is running with the same id. One of them takes a new id.');
     if (this.#parts.nonce > nonce) this.#renew();
   }
 
   #renew(): void {
     const { engine, identity, links, role } = this.#core;
-    this.#core.log('warn', 'a copy of this store is running elsewhere: going on under a new node id', {
+    this.#core.log('warn', 'a copy of this store is running elsewhere; switching to a new node id', {
       before: identity.node,
     });
     identity.renew();
-    // What a leaf has under the old id is not its own any more, so it must not complete it.
+    // A leaf does not own the events of its old id, so it must not complete rounds for them.
     if (role === 'leaf') engine.end();
     this.#parts.liveness.tableChanged();
-    for (const link of [...links.values()]) this.hangUp(link, 'Renamed', 'this node has a new id');
+    for (const link of [...links.values()]) this.hangUp(link, 'Renamed', 'This node has a new id.');
   }
 
-  /** Two links of one node id, both alive for a while: two processes run on copies of one directory. The newer is told. */
+  /** Detects two processes running on copies of one directory: two lasting links with one node id. Closes the newer. */
   lookForClones({ monoMs }: Now): void {
     const byNode = new Map<string, Link>();
     const settledMs = CLONE_HEARTBEATS * 1_000 * this.#core.detector.heartbeatS;
     for (const link of [...this.#core.links.values()]) {
       if (link.info === null || monoMs - link.openedMs < settledMs || monoMs - link.heardMs > settledMs) continue;
       if (byNode.has(link.info.node))
-        this.hangUp(link, 'CloneSeen', 'another process runs under the same node id: take a new one');
+        this.hangUp(link, 'CloneSeen', 'Another process uses the same node id. Take a new one.');
       else byNode.set(link.info.node, link);
     }
   }
 
-  // ---------------------------------------------------------------- goodbyes
+  // ---------------------------------------------------------------- closing
 
-  /** Says why, and closes. Twice is fine. */
+  /** Sends a `bye` with the reason and closes the link. Calling it twice is safe. */
   hangUp(link: Link, code: string, reason: string): void {
     if (link.state === 'closed') return;
     link.sayNow({ type: 'bye', code, reason });
@@ -270,9 +276,9 @@ export class Meeting {
     this.#parts.parted(link);
   }
 
-  /** The peer has said bye. */
+  /** Handles the peer's `bye`. */
   dismissed(link: Link, code: string, reason: string): void {
-    this.#core.log(QUIET.has(code) ? 'debug' : 'warn', 'a peer closed the link', {
+    this.#core.log(QUIET.has(code) ? 'debug' : 'warn', 'peer closed the link', {
       node: link.info?.node,
       code,
       reason,
@@ -280,7 +286,7 @@ export class Meeting {
     this.#core.count(`link: closed by the peer, ${code.slice(0, 32)}`);
     this.#parts.effect({ type: 'close', link: link.id, code, reason });
     this.#parts.parted(link);
-    // Of a leaf's word nothing depends on here.
+    // Only a member's close code triggers an action.
     if (link.info?.role !== 'member') return;
     if (code === 'CloneSeen') this.#renew();
     if (code === 'Removed') this.#parts.cluster.toldRemoved();
@@ -300,7 +306,7 @@ function decodeInterests(bytes: Uint8Array): string[] {
   const prefixes: string[] = [];
   while (!reader.done) {
     prefixes.push(reader.byteStringBlob());
-    refuseUnless(prefixes.length <= INTERESTS_MAX, 'a list of interests');
+    refuseUnless(prefixes.length <= INTERESTS_MAX, 'too many prefixes');
   }
   return prefixes;
 }

@@ -1,7 +1,9 @@
 /**
- * What a replica needs only as a member: it watches the other members, answers their reads, passes on their writes, and removes what has expired in turn with them; of leaves it knows their rights and how far they are believed,
- * finds what they hold and what is gone of it, and keeps their seats. Whoever makes a replica hands it over. So a web page, which is always
- * a leaf, does not load it. The checks of the wall clock are here for the same reason; a leaf in Node uses them too.
+ * The components that a replica needs only as a member. They monitor other members, answer reads, forward writes and
+ * schedule expiry. For leaves, they check rights, validate input, find held and removed records, and store writer ids.
+ *
+ * The creator of a replica passes them in, so a web page, which is always a leaf, does not load them. The wall clock
+ * checks are here for the same reason, although a leaf in Node uses them too.
  */
 import { FailureDetector } from '../cluster/detector.ts';
 import { LeafRights } from '../cluster/grants.ts';

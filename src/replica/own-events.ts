@@ -1,9 +1,10 @@
 /**
- * What peers know of this node's events, and this node does not. There are two reasons, and nobody but the peers can tell:
+ * Detects that peers have events of this node which this node lacks. Only peers can reveal this. There are two causes:
  *
- * - The disk was lost, or put back to an older copy. A peer has events of an earlier run that are not here, or a version of this
- *   node's record that is not. They come back like anyone's; `status` says `wentBack`.
- * - Another process writes under the actor of this run. This one goes on under a new actor, so that no two events have one dot.
+ * - The disk was lost or restored from an older copy. A peer has events of an earlier run, or a version of this node's
+ *   record, that are missing here. They sync back like any others, and `status` reports `wentBack`.
+ * - Another process writes under this run's actor. This process switches to a new actor, so that no two events share a
+ *   dot.
  */
 import { type Actor, type Dot, formatActor } from '../../crdts/dot.ts';
 import type { Path } from '../../crdts/path.ts';
@@ -16,14 +17,14 @@ import { isLeaf } from './leaves.ts';
 
 export interface OwnEventsParts {
   readonly core: Core;
-  /** Ends the link of a peer that sent what it may not. */
+  /** Closes the link of a peer that sent something forbidden. */
   readonly refuse: (link: Link, error: unknown) => void;
 }
 
 export class OwnEvents {
   readonly #parts: OwnEventsParts;
   readonly #core: Core;
-  /** The last event that was made here under the actor of this run. */
+  /** The number of the last event written here under this run's actor. */
   #last = 0;
   #wentBack = false;
 
@@ -32,7 +33,7 @@ export class OwnEvents {
     this.#core = parts.core;
   }
 
-  /** A peer has had events of this node that were lost here. */
+  /** Whether a peer had events of this node that were lost here. */
   get wentBack(): boolean {
     return this.#wentBack;
   }
@@ -41,14 +42,14 @@ export class OwnEvents {
     this.#last = n;
   }
 
-  /** What the peer has seen is known. If it knows more of this node's earlier events than is here, they were lost here. */
+  /** Call when the peer's clock is known. If it has events of this node that are missing here, they were lost. */
   compared({ peer }: Link): void {
     for (const actor of peer.ahead.actors()) if (this.#core.identity.isOwn(actor)) this.#noteWentBack(actor);
   }
 
   /**
-   * A peer has sent a system record. This node alone writes its own: what is new in it was lost here, with a whole run that
-   * nothing here names.
+   * Call for a system record from a peer. Only this node writes its own node record, so a new dot in it belongs to a
+   * run that was lost here entirely.
    */
   received(path: Path, before: Row, after: Row): void {
     if (path !== pathOfNode(this.#core.identity.node)) return;
@@ -62,21 +63,21 @@ export class OwnEvents {
     if (!this.#wentBack)
       this.#core.log(
         'warn',
-        'peers have events under the id of this node that it has not: its store went back in time, or a copy of it ran elsewhere',
+        'peers have events of this node that it lacks: its store was rolled back, or a copy ran elsewhere',
         { actor: formatActor(actor) },
       );
     this.#wentBack = true;
   }
 
-  /** After each message: looks whether somebody else writes under the actor of this run. */
+  /** Checks after each message whether another process writes under this run's actor. */
   checkActor(link: Link): void {
     const { engine } = this.#core;
     const { actor, clock } = engine;
-    // What came as a record is in my clock by now, and not ahead of it.
+    // Check both clocks: a dot that arrived in a record is already in the local clock, and so is not in `ahead`.
     if (actor === null || (link.peer.ahead.max(actor) === 0 && clock.max(actor) === this.#last)) return;
-    if (isLeaf(link)) return this.#parts.refuse(link, notPermitted('what only this node can have written'));
+    if (isLeaf(link)) return this.#parts.refuse(link, notPermitted("events under this node's actor"));
     this.#core.count('actor: used by another');
-    this.#core.log('error', 'another process writes under the actor of this one: taking a new one', {
+    this.#core.log('error', "another process uses this node's actor; switching to a new one", {
       actor: formatActor(actor),
     });
     engine.end();

@@ -1,21 +1,24 @@
 /**
- * Who a leaf writes as. Its *seat* is a node id with an actor. When a run of it ends, it leaves its seat with its member, and the next one
- * goes on from there. Without this each visit to a web page would be one more actor in every clock, and one more chain in each
- * counter that it adds to, for ever.
+ * The leaf's side of reusable writer ids. A writer id (`seat` in the protocol) is a node id with an actor.
  *
- *     it ends      → `seat-left`: nobody writes as this one any more
- *     it connects  ← `seat`: you may go on as this one, once you have all that I have
- *     it writes    → `seat`: that is who I am from now on
+ * When a leaf's run ends, it returns its writer id to its member, and the next run continues with it. Otherwise every
+ * visit to a web page would permanently add an actor to every clock, and a chain to each counter that it increments.
  *
- * A store that is kept goes on under its own node id. One in memory ends with its process: it leaves its seat for good, and takes any that
- * was left so.
+ *     the run ends       → `seat-left`: this writer id is not in use any more
+ *     the leaf connects  ← `seat`: the leaf may use this id once it has everything that the member has
+ *     the leaf writes    → `seat`: the leaf uses this id from here on
  *
- * ⚑ whole-seat: nothing is written under a seat before my clock contains all that the member's did when it gave it. So whoever writes under an
- *   actor has seen all that was ever seen under it, as if one replica had written throughout. The marks of counters rest on that.
+ * A persistent store keeps its own node id. An in-memory store ends with its process, so it releases its writer id to
+ * other leaves and accepts any that was released this way.
  *
- * Always true: one replica at a time writes under an actor. Who writes earlier than that begins a new one, as after a crash.
+ * ⚑ whole-seat: a writer id is used only after the local clock contains the member's clock at the time of the offer. A
+ * writer has then seen everything that earlier users of the actor saw, as if one replica had written throughout. Reset
+ * tombstones of counters depend on this.
  *
- * The other side is writer-ids.ts.
+ * Invariant: only one replica at a time writes under an actor. A leaf that writes before it has caught up takes a new
+ * actor, as after a crash.
+ *
+ * writer-ids.ts is the member's side.
  */
 import { hex, unhex } from '../protocol/terms.ts';
 import { fromByteString, toByteString } from '../../crdts/bytes.ts';
@@ -29,24 +32,24 @@ import type { Link } from '../sync/link.ts';
 
 export interface OwnWriterIdParts {
   readonly core: Core;
-  /** The store ends with this process. */
+  /** Whether the store is lost when this process ends. */
   readonly isEphemeral: boolean;
   readonly hangUp: (link: Link, code: string, reason: string) => void;
 }
 
 interface Given extends WriterId {
   readonly link: Link;
-  /** What was held here then, and how often the clock had fallen back. */
+  /** The prefixes held at the time of the offer, and how often the clock had fallen back. */
   readonly interests: Prefixes;
   readonly fallCount: number;
-  /** What the member had then, and I lacked; null: its clock is not known yet. */
+  /** What the member had and this leaf lacked at that time. Null while the member's clock is unknown. */
   readonly lacking: Clock | null;
 }
 
 export class OwnWriterId {
   readonly #parts: OwnWriterIdParts;
   readonly #core: Core;
-  /** Not written under yet. */
+  /** The writer id that was offered and is not used yet. */
   #given: Given | null = null;
 
   constructor(parts: OwnWriterIdParts) {
@@ -54,14 +57,14 @@ export class OwnWriterId {
     this.#core = parts.core;
   }
 
-  /** Asks for the seat that it has left on this link. On a new one it is given without. */
+  /** Asks for the writer id that this leaf returned on this link. On a new link, the member offers it unasked. */
   ask(link: Link): void {
     const { engine, identity } = this.#core;
     if (link.isReady && engine.actor === null && this.#given === null && identity.isKnown)
       this.#say(link, { node: identity.node, actor: '' as Actor });
   }
 
-  /** A member has one. It says so with its hello, so that who waits until he is in sync has it by then. */
+  /** Handles a member's offer. It follows the hello, so a caller that waits for sync has the id before it writes. */
   given(link: Link, { node, actor }: SeatMessage): void {
     const lacking = link.state === 'ready' ? link.peer.ahead.clone() : null;
     const { interests } = this.#core.identity;
@@ -69,16 +72,16 @@ export class OwnWriterId {
     this.#given = { node: hex(node), actor: toByteString(actor) as Actor, link, interests, fallCount, lacking };
   }
 
-  /** All that the member had when a round of it began is here; or all, as the two are compared. */
+  /** Call when a round of the member completes, or the clock comparison shows that nothing is missing. */
   caughtUp(link: Link): void {
     if (this.#given?.link !== link) return;
-    // What was given before the two were compared came before any round.
+    // An offer made before the clock comparison precedes every round, so nothing is lacking.
     if (this.#given.lacking === null) this.#given = { ...this.#given, lacking: new Clock() };
-    // Somebody has written meanwhile: others may have use for it.
+    // This leaf has taken a new actor meanwhile, so return the id for other leaves to use.
     if (this.#core.engine.actor !== null && link.isReady) this.#returnGiven();
   }
 
-  /** For the first write: from now on this replica is that one. null: it needs a new actor. */
+  /** Adopts the offered writer id for the first write. Returns null if the leaf needs a new actor instead. */
   take(): WriterId | null {
     const given = this.#given;
     if (given === null) return null;
@@ -92,14 +95,15 @@ export class OwnWriterId {
     const { identity, links } = this.#core;
     for (const link of [...links.values()]) {
       if (link === given.link) this.#say(link, given);
-      else if (given.node !== identity.node) this.#parts.hangUp(link, 'Renamed', 'this leaf goes on under another id');
+      else if (given.node !== identity.node) this.#parts.hangUp(link, 'Renamed', 'This leaf has a new id.');
     }
     return given;
   }
 
   #fits({ node, actor, interests, fallCount }: Given): boolean {
     const { engine, identity } = this.#core;
-    // ⚑ whole-seat: of other keys not all has been seen, or what was written there cannot be told any more.
+    // ⚑ whole-seat: if the prefixes changed, the leaf has not seen all of the new ones, or cannot send writes to the
+    // old.
     if (interests !== identity.interests || fallCount !== engine.fallCount) return false;
     if (!identity.isKnown) return this.#parts.isEphemeral;
     const last = identity.nodes().get(identity.node)?.runs.at(-1);
@@ -107,15 +111,15 @@ export class OwnWriterId {
   }
 
   /**
-   * Leaves its seat while its user is away. Whose store ends with the process keeps it until then, since another would take it; and a
-   * member keeps none of which it lacks something.
+   * Returns the writer id while the user is away. An ephemeral store keeps it, because another leaf could take it. So
+   * does a leaf that has not sent everything, because the member would discard the id.
    */
   leave(): void {
     const isWhole = [...this.#core.links.values()].some((link) => link.isReady && link.peer.behind.isEmpty);
     if (isWhole && !this.#parts.isEphemeral) this.end();
   }
 
-  /** Leaves its seat, used or not: what is written from now on needs another, or a new actor. */
+  /** Returns the writer id, used or not. A later write needs another one or a new actor. */
   end(): void {
     const { engine, identity, links } = this.#core;
     this.#returnGiven();

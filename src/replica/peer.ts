@@ -1,6 +1,6 @@
 /**
- * A peer, as a replica has it on one link: the link, the two halves of its stream, and the traces that were announced on it.
- * Made when a connection opens, and gone with it. Two links with one node are two peers, until one of them ends (meeting.ts).
+ * A replica's state for one connection: the link, the two halves of its sync stream, and its trace contexts. It lives
+ * as long as the connection. Two links to the same node are two peers until one of them closes (meeting.ts).
  */
 import type { Link } from '../sync/link.ts';
 import type { Receiver } from '../sync/receiver.ts';

@@ -1,10 +1,12 @@
 /**
- * How far this replica reaches: what it holds, may write, and tells. A member holds everything, and tells all of it.
+ * Defines which paths this replica holds, may write and may send. A member holds and sends everything.
  *
- * A leaf holds the keys under its prefixes, who the members are, and its own operations. It writes what its token permits. It
- * tells what it has written, and hands on what lies under its grant. It speaks for its own actors alone.
+ * A leaf holds the keys under its prefixes, the membership table and its own operation records. It writes what its
+ * token permits. It sends its own writes and forwards what its grant covers. It advertises GC watermarks only for its
+ * own actors.
  *
- * Members hold leaves to the same (leaves.ts), and end the link of one that goes further. So an honest leaf asks here first.
+ * Members enforce the same rules (leaves.ts) and close the link of a leaf that breaks them, so a leaf checks here
+ * first.
  */
 import { Clock } from '../../crdts/clock.ts';
 import type { Actor } from '../../crdts/dot.ts';
@@ -23,14 +25,14 @@ export class Reach {
   #interests: Prefixes = null;
   #held: readonly Path[] | null = null;
 
-  /** `grant`: the claims of this leaf's token, if it has one. */
+  /** `grant` holds the claims of this leaf's token, if it has one. */
   constructor(core: Core, holding: Holding, grant: Grant | undefined) {
     this.#core = core;
     this.#holding = holding;
     this.#grant = grant;
   }
 
-  /** Prefixes of the paths that are held here; null: all are. */
+  /** The path prefixes held here, or null if everything is held. */
   get held(): readonly Path[] | null {
     const { interests } = this.#core.identity;
     if (interests !== this.#interests) {
@@ -51,25 +53,25 @@ export class Reach {
     if (this.#core.role === 'member') return true;
     if (path.startsWith(OPERATIONS)) return this.#grant?.mode !== 'read';
     if (path.startsWith(SYSTEM)) return path === pathOfNode(this.#core.identity.node);
-    // What was held once, and is still to be let go, is nothing to tell of.
+    // Records that are waiting for eviction are not sent.
     return this.holds(path) && (this.#grant === undefined || permits(this.#grant, path));
   }
 
-  /** Before somebody writes at these paths. Throws `OutsideInterests`, `NotPermitted`. */
+  /** Call before writing to these paths. Throws `OutsideInterests` or `NotPermitted`. */
   check(paths: readonly Path[]): void {
     if (this.#core.role === 'member') return;
     if (!paths.every((path) => this.holds(path) && this.#holding.isWanted(path))) {
-      const text = 'this leaf does not hold that key: have it hold a prefix that contains the key';
+      const text = 'This leaf does not hold the key. Hold a prefix that contains it.';
       throw new HearsayError('OutsideInterests', text, { interests: this.#holding.wanted });
     }
-    // What a leaf remembers of operations goes along with what it writes, and is removed here also when it may write no more.
+    // Operation records are exempt: they accompany other writes, and must expire even if the leaf may no longer write.
     if (paths.some((path) => !path.startsWith(OPERATIONS) && !this.mayTell(path))) {
-      const text = 'the token of this leaf is for other keys, or for reading only: ask for one that covers the key';
+      const text = "This leaf's token is read-only or does not cover the key. Request one that does.";
       throw new HearsayError('NotPermitted', text, { mode: this.#grant?.mode });
     }
   }
 
-  /** Before other keys are asked for. Throws `NotPermitted`. */
+  /** Call before changing the prefixes. Throws `NotPermitted`. */
   checkHold(prefixes: readonly string[]): void {
     checkHeld(this.#grant, prefixes);
   }
@@ -78,7 +80,7 @@ export class Reach {
     return this.#core.role === 'member' || this.#core.identity.isOwn(actor);
   }
 
-  /** The floors that peers are told of. Not to be changed. */
+  /** The GC watermarks to advertise to peers. The caller must not modify them. */
   watermarks(): Clock {
     const { engine, role } = this.#core;
     if (role === 'member') return engine.watermarks;

@@ -1,8 +1,8 @@
 /**
- * What is being removed in slices (removals.ts), as the store notes it: whoever reads a store sees by its notes what is gone already,
- * be it a running node, somebody who looks into the directory of one that was killed, or an export of a snapshot.
+ * The stored notes of the bulk removals in progress (removals.ts). Every reader of a store uses them to hide what has
+ * not been removed yet: a running node, a tool that inspects a killed node's directory, or an export of a snapshot.
  *
- * Whether a record is still to be removed is told by its dots: one that the clock of the beginning contains is there, and live.
+ * A record is still to be removed if it has a live dot that was in the clock when the removal began.
  */
 import type { RemovalId } from '../protocol/terms.ts';
 import { Reader, Writer } from '../../crdts/bytes.ts';
@@ -12,9 +12,9 @@ import { endOfPrefix, type Path } from '../../crdts/path.ts';
 import type { Entry } from '../../crdts/record.ts';
 
 export interface RemovalNote {
-  /** All that lies under it goes. */
+  /** Everything under this prefix is removed. */
   readonly prefix: Path;
-  /** What had happened when it began. */
+  /** The clock when the removal began. */
   readonly before: Clock;
 }
 
@@ -42,7 +42,7 @@ export class RemovalNotes {
     return this.#notes.size;
   }
 
-  /** The oldest first. */
+  /** All notes, oldest first. */
   get all(): readonly RemovalNote[] {
     return [...this.#notes.values()];
   }
@@ -60,18 +60,20 @@ export class RemovalNotes {
   }
 
   delete(id: RemovalId): void {
-    // What was damaged is there still.
+    // Corrupt records were not removed and become visible again.
     this.#engine.lists.forget(this.#notes.get(id)?.prefix ?? '');
     this.#notes.delete(id);
     this.#engine.store.delete(this.#keys + keyOfNumber(id));
   }
 
-  /** What is to be read at `path`, where `entries` are the dots of its record: nothing, where it is still to be removed. */
+  /** Returns the entries that a reader should see at `path`: none if the record is still to be removed. */
   seen(path: Path, entries: readonly Entry[]): readonly Entry[] {
     return this.#notes.size === 0 || this.of(path, entries) === undefined ? entries : NOTHING;
   }
 
-  /** By which the record is still to be removed: what was there before a removal is what it removes. */
+  /**
+   * Returns the removal that has yet to remove this record, if any. A removal affects only what existed when it began.
+   */
   of(path: Path, entries: readonly Entry[]): RemovalId | undefined {
     for (const [id, { prefix, before }] of this.#notes) {
       if (!path.startsWith(prefix)) continue;
@@ -80,7 +82,7 @@ export class RemovalNotes {
     return undefined;
   }
 
-  /** Whether something under way may be about `path`. */
+  /** Whether `path` is under the prefix of a removal in progress. */
   isAbout(path: Path): boolean {
     for (const { prefix } of this.#notes.values()) if (path.startsWith(prefix)) return true;
     return false;

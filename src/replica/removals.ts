@@ -1,14 +1,15 @@
 /**
- * Removing all that lies under a prefix, however much it is, while everybody else gets their turns.
+ * Removes everything under a prefix in slices, so that a large removal does not block other work.
  *
- *     begin ─noted in the store─▶ under way: a slice of records each turn ─▶ over
+ *     begin ──note stored──▶ in progress: one slice of records per turn ──▶ done
  *
- * To who reads here, all of it is gone at once, since the notes hide what is still to be removed (removal-notes.ts): a set of a
- * million elements takes a while, and nobody is told of an element meanwhile.
+ * Removing a set of a million elements takes a while. Local readers see it disappear at once, because the notes hide
+ * what is still to be removed (removal-notes.ts).
  *
- * ⚑ removal-seen: what is removed is what was here when it began, and nothing that came later. So where somebody writes to such a record, or a
- * peer's version of it comes, its removal is carried out first (`settle`).
- * ⚑ removal-whole: it is all or nothing: the note is durable with the first slice or before it, and is taken up again at the next start.
+ * ⚑ removal-seen: a removal affects only what existed when it began. Before a local write or a peer's version changes
+ * such a record, the record is removed first (`settle`).
+ * ⚑ removal-whole: a removal is all or nothing. Its note is durable no later than its first slice, and it resumes after
+ * a restart.
  */
 import type { RemovalId, Removed } from '../protocol/terms.ts';
 import { Clock } from '../../crdts/clock.ts';
@@ -20,27 +21,27 @@ import { endOfPrefix, type Path } from '../../crdts/path.ts';
 import type { Row, SentRecord } from '../../crdts/record.ts';
 import { RemovalNotes } from './removal-notes.ts';
 
-/** Records looked at in one slice: some 10 ms. A removal of fewer is an ordinary batch, and need not come here. */
+/** Records examined per slice: about 10 ms. A smaller removal is an ordinary batch and does not need this module. */
 export const SLICE_RECORDS = 128;
 
-/** At a time. Each is held against every record that is read or written, and some more at the end of a burst do no harm. */
+/** Concurrent removals. Every record that is read or written is checked against each, but a short burst is harmless. */
 const REMOVALS_MAX = 100;
 
-/** Batches that may be on their way to the disk before the next slice: it sets the pace. */
+/** The next slice waits while more than this many batches are not durable, so the disk sets the pace. */
 const BATCHES_AHEAD = 2;
 
-/** How far one has come, in this run. */
+/** The progress of one removal in this run. */
 interface Progress {
   readonly events: Clock;
-  /** Where the next slice begins; '': at the beginning. */
+  /** Where the next slice begins. Empty at the start. */
   at: Path;
-  /** Records that the disk has damaged, and that are still there. */
+  /** Corrupt records that could not be removed. */
   damagedCount: number;
 }
 
 export interface RemovalParts {
   readonly engine: Engine;
-  /** Carries them out as events of this replica. */
+  /** Applies the edits as events of this replica. */
   readonly apply: (edits: readonly Edit[]) => readonly Dot[];
   readonly over: (removed: Removed) => void;
   /** Records in a slice; default `SLICE_RECORDS`. */
@@ -61,16 +62,16 @@ export class Removals {
     return this.notes.size === 0;
   }
 
-  /** Throws `Overloaded`. */
+  /** Starts a removal. Throws `Overloaded`. */
   begin(prefix: Path): RemovalId {
     if (this.notes.size >= REMOVALS_MAX) {
-      const text = `${REMOVALS_MAX} large containers are being removed already: await some before removing more`;
+      const text = `${REMOVALS_MAX} large containers are already being removed. Await some before removing more.`;
       throw new HearsayError('Overloaded', text, { limit: REMOVALS_MAX });
     }
     return this.notes.add({ prefix, before: this.#parts.engine.clock.clone() });
   }
 
-  /** ⚑ removal-seen: somebody is about to write to these records: what is to be removed of them is removed now. Throws `RecordDamaged`. */
+  /** ⚑ removal-seen: call before writing to these paths. Carries out their pending removals. Throws `RecordDamaged`. */
   settle(paths: Iterable<Path>): void {
     if (this.isIdle) return;
     for (const path of paths) {
@@ -81,7 +82,7 @@ export class Removals {
     }
   }
 
-  /** As `settle`, for what a peer has sent. One that is damaged here is none to remove. */
+  /** Like `settle`, for records from a peer. Skips records that are corrupt here. */
   settleRecords(records: readonly SentRecord[]): void {
     if (this.isIdle) return;
     for (const { path } of records) {
@@ -93,12 +94,12 @@ export class Removals {
     }
   }
 
-  /** True when the next slice may be taken. `batchesAhead`: how many batches are not durable yet. */
+  /** Whether the next slice may run. `batchesAhead` is the number of batches that are not durable yet. */
   isDue(batchesAhead: number): boolean {
     return !this.isIdle && batchesAhead <= BATCHES_AHEAD;
   }
 
-  /** One slice of the oldest removal. */
+  /** Runs one slice of the oldest removal. */
   advance(): void {
     const { oldest } = this.notes;
     if (oldest === undefined) return;
@@ -116,7 +117,7 @@ export class Removals {
       }
     } catch (error) {
       if (!isCorruptionError(error)) throw error;
-      // It is fetched again from a peer, and may then be removed again; the others do not wait for it.
+      // Skip the corrupt record. It is fetched from a peer, and can be removed again afterwards.
       progress.damagedCount++;
       progress.at = `${String((error as HearsayError).facts['path'])}\0`;
       count = sliceRecords;
@@ -142,6 +143,6 @@ export class Removals {
   }
 }
 
-/** An *off* that wins is live, and nothing to remove. */
+/** The edits that remove a record. A winning *off* is a live dot but is already absent, so it is left alone. */
 const removalsOf = (path: Path, row: Row): Edit[] =>
   isPresent(path, row.entries, 0) ? [{ ...removalOf(path), row }] : [];

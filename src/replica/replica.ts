@@ -1,16 +1,17 @@
 /**
- * The replica: one store, its clock, and its peers. Synchronous and pure; the dance with its surroundings is in contract.ts.
+ * The replica: one store, its clock and its peers. It is synchronous and does no I/O. contract.ts describes how the
+ * platform drives it.
  *
- * This file only hands on. It says who is told what, and in which order; what they make of it is in their own files.
+ * This file only dispatches. It decides which components get each event, and in which order.
  *
- *     a write          → writing.ts → engine → its path goes to every link's sender → seal: pushed, held back until durable
- *     a message        → its link → whom it is for → engine → acknowledged, held back until durable
- *     a record changed → contents.ts, the journal, the table of members, rounds under way, the change feed
- *     a dot learned    → every link's difference of clocks
- *     a peer met       → meeting.ts → comparing.ts → ready: rounds, requests, quorums
- *     time             → links, requests, removals, audits, ghosts, expiry
+ *     a write          → writing.ts → engine → each link's sender → closeBatch: pushed, held back until durable
+ *     a message        → its link → its handler → engine → acknowledged, held back until durable
+ *     a record changes → contents.ts, the journal, the membership table, running rounds, the change feed
+ *     a dot is learned → each link's view of the peer's clock
+ *     a peer connects  → meeting.ts → comparing.ts → ready: rounds, requests, quorums
+ *     time passes      → links, requests, removals, consistency checks, tombstones, expiry
  *
- * After most of these all are asked whether they have something to send (`#advance`).
+ * After most events, `#advance` lets every component send what it has.
  */
 import type { Effect, LinkId, Now, Pace, PathRange, PresenceWord, RemovalId, RequestId } from '../protocol/terms.ts';
 import { toByteString } from '../../crdts/bytes.ts';
@@ -85,7 +86,7 @@ export class Replica implements ReplicaCore {
   readonly engine: Engine;
   readonly identity: Identity;
   readonly removals: Removals;
-  /** null: this is a web page. */
+  /** Null in a web page. */
   readonly wallClock: WallClock | null;
   readonly #core: Core;
   readonly #batches = new Batches();
@@ -102,7 +103,7 @@ export class Replica implements ReplicaCore {
   readonly #meeting: Meeting;
   readonly #memberParts: MemberParts | null;
   readonly #ownEvents: OwnEvents;
-  /** null: this is a member. */
+  /** Null on a member. */
   readonly #ownWriterId: OwnWriterId | null;
   readonly #parts = new Parts();
   readonly #presence: Presence;
@@ -110,9 +111,9 @@ export class Replica implements ReplicaCore {
   readonly #requests: Requests;
   readonly #rescue: DocumentRescue;
   readonly #roster: Roster;
-  /** Those of leaves; null: no leaf ever comes here. */
+  /** The writer ids that leaves have returned. Null on a leaf. */
   readonly #writerIds: WriterIds | null;
-  /** null: this is a leaf. */
+  /** Null on a leaf. */
   readonly #secondHop: SecondHop | null;
   readonly #status: Status;
   readonly #liveness: Liveness;
@@ -123,9 +124,9 @@ export class Replica implements ReplicaCore {
   readonly #backlog: Backlog = { queued: 0, asked: 0 };
   readonly #effects: Effect[] = [];
   #now: Now;
-  /** When ghosts, clones and the like are looked for next. */
+  /** When the next sweep is due: tombstones, clone detection and other periodic work. */
   #sweepMs: number;
-  /** The link that what is learned now comes from. */
+  /** The link whose message is being applied. */
   #source: Link | null = null;
   #isClosed = false;
 
@@ -274,7 +275,8 @@ export class Replica implements ReplicaCore {
     });
     this.#expiry = new Expiry(this.#core, {
       turns: this.#ownWriterId !== null || memberParts === null ? null : new memberParts.ExpiryTurns(this.#core),
-      // An *off* that wins would be removed with it: what was decided for a record is void once its removal has been carried out.
+      // Otherwise expiry could also delete a winning *off*: an edit planned for a record is invalid once its removal
+      // has run.
       isLeftAlone: (path) => this.removals.notes.isAbout(path),
       write: (edits) => this.write(edits, this.#now),
     });
@@ -301,7 +303,7 @@ export class Replica implements ReplicaCore {
     return this.#batches.isDirty;
   }
 
-  /** Whoever calls from outside brings the time. Until the next call it is that late for all parts. */
+  /** Records the time that the caller passed in. All components use it until the next call. */
   #enter(now: Now): void {
     this.#now = now;
     this.wallClock?.note(now);
@@ -324,7 +326,7 @@ export class Replica implements ReplicaCore {
     return this.removals.begin(prefix);
   }
 
-  /** Before the records themselves, which are put into frames when the batch is sealed. */
+  /** Sends the trace context ahead of the records, which are put into frames when the batch is closed. */
   #tellTrace(written: readonly Dot[], context: Uint8Array): void {
     if (this.#cluster.isSilent || this.#core.role === 'leaf') return;
     const { shard } = this.engine;
@@ -377,7 +379,7 @@ export class Replica implements ReplicaCore {
     this.#advance(now);
   }
 
-  /** Sends what may be sent: new frames into the queues, and from the queues what has become durable. */
+  /** Queues new frames, and sends the queued ones whose data is durable. */
   #advance(now: Now): void {
     this.#cluster.advance();
     this.#leaves.advance();
@@ -390,13 +392,14 @@ export class Replica implements ReplicaCore {
         this.#survive(error);
       }
       link.pump(this.#batches.durable, now.monoMs);
-      if (link.isClogged(now.monoMs)) this.#meeting.hangUp(link, 'TooSlow', 'more waits for the peer than it takes');
+      if (link.isClogged(now.monoMs))
+        this.#meeting.hangUp(link, 'TooSlow', 'Slow consumer: its send queue is backed up.');
     }
     if (this.#core.role === 'leaf') this.#holding.advance();
     this.#requests.advance(this.#batches.durable, now);
   }
 
-  /** A record could not be read: what was under way is broken off, and whoever can bring it is asked for it. */
+  /** Handles a corrupt record: the current step is abandoned, and a repair from peers starts. Rethrows other errors. */
   #survive(error: unknown): void {
     if (!isCorruptionError(error)) throw error;
     this.#contents.guard.heal();
@@ -408,13 +411,13 @@ export class Replica implements ReplicaCore {
     return this.#effects.splice(0);
   }
 
-  // ---------------------------------------------------------------- what everyone wants to know
+  // ---------------------------------------------------------------- engine events
 
   #onChanged(path: Path, before: Row, after: Row): void {
     if (before.entries === after.entries) return;
     this.#contents.changed(path, before, after);
     const isSystem = path[0] === SYSTEM;
-    // A leaf is told to be rid of what it is still to let go, too.
+    // Eviction is not a change. Neither is a peer's removal of a record that is waiting for eviction.
     if (this.#holding.isEvicting || !(isSystem || this.#reach.holds(path))) return;
     this.#journal.note(path, before, after, this.#now.wallMs);
     this.#rescue.changed(path, before, after);
@@ -440,7 +443,7 @@ export class Replica implements ReplicaCore {
     for (const peer of this.#tombstones.clocks()) if (!this.#isLinked(peer)) peer.learned(actor, from, to);
   }
 
-  /** As `#onLearned`, of many at once. */
+  /** Like `#onLearned`, for many dots at once. */
   #onCompleted(news: Clock): void {
     this.#batches.isDirty = true;
     this.#counts.learned += dotCountOf(news);
@@ -487,7 +490,7 @@ export class Replica implements ReplicaCore {
       copied: (source, records) => this.#contents.copied(source, records),
     };
     const receiver = new Receiver(this.#core, link, intake, this.#memberParts?.LeafTrust ?? null);
-    // The hello tells the time as a heartbeat does.
+    // The hello carries the wall clock, so it counts as the first heartbeat.
     link.beatMs += 1_000 * this.#core.detector.heartbeatS;
     this.#peers.set(id, { link, sender, receiver, traces: new Traces() });
     this.#links.set(id, link);
@@ -499,7 +502,7 @@ export class Replica implements ReplicaCore {
     this.#enter(now);
     const peer = this.#peers.get(id);
     if (peer === undefined) return;
-    // What is not owed to it is found out over its link.
+    // Classify the replication backlog while the link is still available.
     if (peer.link.isReady) this.#replicationBacklog.arePaid(peer.link);
     peer.link.close();
     this.#peers.delete(id);
@@ -526,7 +529,7 @@ export class Replica implements ReplicaCore {
     this.#advance(now);
     this.#isClosed = true;
     for (const { link } of [...this.#peers.values()])
-      this.#meeting.hangUp(link, 'Closing', 'this node is shutting down');
+      this.#meeting.hangUp(link, 'Closing', 'This node is shutting down.');
   }
 
   receive(id: LinkId, bytes: Uint8Array, now: Now): void {
@@ -554,21 +557,21 @@ export class Replica implements ReplicaCore {
   }
 
   #refuse(link: Link, error: unknown): void {
-    // It is here that something is wrong. Should the guard wait for another peer, this link is of no use all the same.
+    // The fault is local. Even if the consistency guard waits for another peer, this link cannot continue.
     if (isCorruptionError(error)) {
       this.#contents.guard.heal();
       return this.#meeting.hangUp(link, ...RECOVERING);
     }
     const isExpected = error instanceof HearsayError;
     this.#counts.count(isExpected ? 'refused: message' : 'bug: a message could not be handled');
-    this.#core.log(isExpected ? 'warn' : 'error', 'a message from a peer could not be read; closing the link', {
+    this.#core.log(isExpected ? 'warn' : 'error', 'cannot process a message from a peer; closing the link', {
       node: link.info?.node,
       reason: error instanceof Error ? (isExpected ? error.message : error.stack) : String(error),
     });
     this.#meeting.hangUp(
       link,
       isExpected ? error.code : 'InternalError',
-      isExpected ? error.message : 'a message could not be handled',
+      isExpected ? error.message : 'A message could not be handled.',
     );
   }
 
@@ -582,7 +585,8 @@ export class Replica implements ReplicaCore {
   }
 
   #checkNumber(peer: Peer, number: number): void {
-    if (!peer.link.isNext(number)) throw new HearsayError('MessageLost', 'a message was lost or repeated on this link');
+    if (!peer.link.isNext(number))
+      throw new HearsayError('MessageLost', 'A message was lost or repeated on this link.');
   }
 
   #takeWhole(peer: Peer, { number, message }: Frame, now: Now): void {
@@ -590,7 +594,7 @@ export class Replica implements ReplicaCore {
     if (message?.type !== 'beat') this.#liveness.heard(peer.link, now);
     if (message === null) return this.#counts.count('ignored: unknown type of message');
     if (peer.link.state === 'hello' && message.type !== 'hello' && message.type !== 'bye')
-      throw new HearsayError('HelloExpected', 'a peer must say hello first');
+      throw new HearsayError('HelloExpected', 'The first message must be a hello.');
     this.#handle(peer, message, number, now);
   }
 
@@ -641,14 +645,14 @@ export class Replica implements ReplicaCore {
         checkIsMember(link);
         return this.#contents.guard.buckets(link, message.sums, message.isAnswer);
       case 'fetch':
-        if (!link.isReady) throw new HearsayError('AskExpected', 'a peer asked before clocks were compared');
+        if (!link.isReady) throw new HearsayError('AskExpected', 'A request arrived before clocks were compared.');
         return sender.answers?.add(message);
       case 'fetched':
         if (link.info?.role !== 'member') return;
         if (message.request === TABLE_REQUEST) return this.#roster.answered(link);
         return this.#requests.fetched(link, message.request, this.#batches.durable);
       case 'beat':
-        if (!link.hasHeardAll(message.sent)) throw new HearsayError('MessageLost', 'a message was lost on this link');
+        if (!link.hasHeardAll(message.sent)) throw new HearsayError('MessageLost', 'A message was lost on this link.');
         link.heardTime(message.wallMs, now);
         return this.#liveness.heartbeat(link, message.suspects, now);
       case 'linked':
@@ -667,19 +671,19 @@ export class Replica implements ReplicaCore {
       case 'bye':
         return this.#meeting.dismissed(link, message.code, message.reason);
       case 'part':
-        throw new HearsayError('Malformed', 'a part inside a message in parts');
+        throw new HearsayError('Malformed', 'Message parts cannot be nested.');
       default:
         return unreachable(message);
     }
   }
 
   #takeData({ link, receiver }: Peer, message: Parameters<Receiver['take']>[0], number: number): void {
-    if (link.state !== 'ready') throw new HearsayError('AskExpected', 'a peer sent data before clocks were compared');
+    if (link.state !== 'ready') throw new HearsayError('AskExpected', 'Data arrived before clocks were compared.');
     this.#rescue.around(link, () => receiver.take(message, number));
     if (message.type === 'complete') this.#rescue.sweep();
   }
 
-  // ---------------------------------------------------------------- what a peer was found to be
+  // ---------------------------------------------------------------- link state changes
 
   #onMet(link: Link, hello: Hello): void {
     this.#writerIds?.met(link);
@@ -701,7 +705,7 @@ export class Replica implements ReplicaCore {
     this.#roster.ready(link, this.#now.monoMs);
   }
 
-  /** All that the peer has is here. */
+  /** Called when this replica has everything that the peer has. */
   #caughtUp(link: Link): void {
     this.#roster.told(link);
     this.#holding.caughtUp(link);
@@ -710,7 +714,7 @@ export class Replica implements ReplicaCore {
     this.#cluster.caughtUp(link);
   }
 
-  // ---------------------------------------------------------------- taking in
+  // ---------------------------------------------------------------- incoming records
 
   #from(link: Link, work: () => void): void {
     this.#source = link;
@@ -738,13 +742,13 @@ export class Replica implements ReplicaCore {
     this.wallClock?.noteFutureWrite(wallMsOf(latest), this.#now);
   }
 
-  /** A leaf is attached here and to nobody else, so what it writes goes on as if it were written here. And so do members whom others cannot reach. */
+  /** Forwards a leaf's writes as if they were local, and the writes of members that the peer cannot reach. */
   #isRelayed(source: Link, entries: readonly Entry[], { relays }: Sender): boolean {
     if (source.info?.role === 'leaf') return true;
     return relays.isAny && entries.some(({ actor }) => relays.isNeeded(this.identity.nodeOf(actor), this.#now.monoMs));
   }
 
-  /** The peer has taken its actor after its hello: its first event says so. */
+  /** Learns the actor of a peer that took one after its hello, from the actor's first event. */
   #noticeActors(link: Link): void {
     if (link.info === null) return;
     const run = this.identity.nodes().get(link.info.node)?.runs.at(-1);
@@ -786,7 +790,7 @@ export class Replica implements ReplicaCore {
     if (this.#tombstones.sweep(now)) this.#sweepMs = now.monoMs + this.#core.pace.sweepMs / 20;
     this.#meeting.lookForClones(now);
     const late = this.#parts.late(now.monoMs);
-    if (late !== null) this.#meeting.hangUp(late, 'TooSlow', 'others wait for the end of a message in parts');
+    if (late !== null) this.#meeting.hangUp(late, 'TooSlow', 'A multi-part message blocked other peers.');
     this.#cluster.sweep();
     tellLinked(this.#core, this.#liveness.suspects);
     this.wallClock?.sweep(now);
@@ -799,11 +803,11 @@ export class Replica implements ReplicaCore {
     const { link } = peer;
     if (this.#leaves.endExpired(link, now.wallMs)) return;
     if (now.monoMs - link.heardMs >= this.#core.pace.silenceMs)
-      return this.#meeting.hangUp(link, 'Silence', 'nothing was heard of the peer for too long');
+      return this.#meeting.hangUp(link, 'Silence', 'The peer was silent for too long.');
     if (!link.isReady && now.monoMs >= link.readyByMs(this.#core.pace.silenceMs)) {
-      return this.#meeting.hangUp(link, 'Silence', 'the peer did not get to comparing clocks');
+      return this.#meeting.hangUp(link, 'Silence', 'The peer did not compare clocks in time.');
     }
-    // Not before the hello has left: a heartbeat overtakes what waits for the disk.
+    // Wait until the hello is sent, because a heartbeat would overtake it while it waits for the disk.
     if (now.monoMs >= link.beatMs && link.bytesSent > 0) {
       link.beatMs = now.monoMs + heartbeatDelayMs(this.#core.detector, this.#core.random());
       link.beat(now.wallMs, link.info?.role === 'member' ? this.#liveness.suspects : []);
@@ -939,8 +943,7 @@ export class Replica implements ReplicaCore {
   repair(now: Now): void {
     this.#enter(now);
     if (this.#contents.guard.repair()) return;
-    const text =
-      'no member is connected, and only from members what is damaged can be fetched again: connect one first';
+    const text = 'No member is connected. Connect one first: repair fetches corrupt records from members.';
     throw new HearsayError('RepairNeedsPeer', text);
   }
 
@@ -967,7 +970,7 @@ export class Replica implements ReplicaCore {
     return this.#leaves.tokens.list();
   }
 
-  // ---------------------------------------------------------------- looking in
+  // ---------------------------------------------------------------- inspection
 
   subject(now: Now): Subject {
     this.#enter(now);

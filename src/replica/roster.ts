@@ -1,16 +1,16 @@
 /**
- * Whether this node knows who counts. A quorum is more than half of all members, so nobody can say what it is who knows
- * only some of them: a node that is new, or was away while others came.
+ * Tracks whether this node knows the full membership. A quorum is more than half of all members, so a node that is new,
+ * or was offline while others joined, cannot compute it.
  *
- * ⚑ known-members: N is unknown at every start, until this node has the table of somebody who belongs to the cluster, or stands alone.
- * What is on its own disk may be old: from before others joined, or from a backup.
+ * ⚑ known-members: N is unknown after every start, until this node has the membership table of a cluster member or
+ * stands alone. The table on its own disk may predate other members, or come from a backup.
  *
- *     link ready, clocks equal ────────────────────────────┐
- *     link ready, clocks differ ──fetch the table──fetched─┼──▶ told ──it is in, or all are new──▶ known
- *     a round is complete ─────────────────────────────────┘
+ *     link ready, clocks equal ─────────────────────┐
+ *     link ready, clocks differ ──fetch the table───┼──▶ told ──peer is established, or all are new──▶ known
+ *     a round completes ────────────────────────────┘
  *
- * The table is asked for by itself, since everything else may take minutes to come. A leaf is answered about its keys alone;
- * it waits for a round.
+ * The table is fetched separately, because a full sync may take minutes. A leaf gets answers only for its keys, so it
+ * waits for a round.
  */
 import { endOfPrefix, type Path } from '../../crdts/path.ts';
 import type { Core } from '../sync/core.ts';
@@ -18,16 +18,16 @@ import { NODES, REMOVALS } from '../cluster/identity.ts';
 import type { Link } from '../sync/link.ts';
 import { bytesOf } from '../sync/answers.ts';
 
-/** The id of requests that are no caller's. Those of callers begin at 1. */
+/** The request id for fetching the table. The ids of callers' requests begin at 1. */
 export const TABLE_REQUEST = 0;
 
-/** Two ranges, since what lies between is not about members, and may be much. */
+/** Two separate ranges, because the records between them are unrelated and may be many. */
 const TABLE: readonly Path[] = [REMOVALS, NODES];
 
 interface Question {
   /** Ranges that are not answered yet. */
   left: number;
-  /** The peer's last message of which something was refused, when it was asked. */
+  /** The value of `Link.refused` when the request was sent. */
   readonly refused: number;
 }
 
@@ -43,23 +43,23 @@ export class Roster {
     this.#core = core;
   }
 
-  /** All members that count are known, but for those who have come since. */
+  /** Whether all current members are known, except those that joined after the table was received. */
   get isKnown(): boolean {
     return this.#hasBeenTold || (this.#isAlone && this.#areAllKnown());
   }
 
-  /** This node is what there is of the cluster, until it meets somebody else. */
+  /** Treats this node as the whole cluster until it meets another member. */
   standAlone(): void {
     this.#isAlone = true;
   }
 
-  /** This node has a new id, and nobody knows it: as after a start. */
+  /** Resets to the state after a start. Call it when this node takes a new id. */
   forget(): void {
     this.#hasBeenTold = false;
     this.#told.clear();
   }
 
-  /** Clocks were compared with the peer. */
+  /** Fetches the table from a peer once clocks have been compared. */
   ready(link: Link, nowMs: number): void {
     const core = this.#core;
     if (this.#hasBeenTold || core.role === 'leaf' || link.info?.role !== 'member' || this.#questions.has(link)) return;
@@ -72,22 +72,22 @@ export class Roster {
     core.count('members: table asked for');
   }
 
-  /** One range of what was asked for is here. */
+  /** Handles the answer for one range. */
   answered(link: Link): void {
     const question = this.#questions.get(link);
     if (question === undefined || --question.left > 0) return;
-    // Whatever was refused may have been of the table: a round brings it.
+    // A refused record may belong to the table. In that case, wait for a round to deliver it.
     if (question.refused === link.refused) this.told(link);
   }
 
-  /** All that the peer has of the table is here. */
+  /** Records that the peer's whole table is here. */
   told(link: Link): void {
     if (this.#hasBeenTold || link.info?.role !== 'member') return;
     this.#told.add(link);
     this.look();
   }
 
-  /** Looks whether somebody who told his table belongs to the cluster. Cheap once that is so. */
+  /** Checks whether a peer whose table is here belongs to the cluster. It is cheap once one does. */
   look(): void {
     if (this.#hasBeenTold) return;
     for (const link of this.#told) if (this.isIn(link)) this.#hasBeenTold = true;
@@ -98,14 +98,14 @@ export class Roster {
     this.#told.delete(link);
   }
 
-  /** The peer knows what there is: it is established, or, where all are new, as good as any. */
+  /** Whether the peer's table is authoritative: the peer is established, or all members are new. */
   isIn({ info }: Link): boolean {
     if (info?.role !== 'member') return false;
     const { established } = this.#core.identity;
     return established.size === 0 ? this.#areAllKnown() : established.has(info.node);
   }
 
-  /** False while somebody is connected of whom nothing has come yet, not even who it is. */
+  /** False while a connected member's node record has not arrived. */
   #areAllKnown(): boolean {
     const nodes = this.#core.identity.nodes();
     for (const { info } of this.#core.links.values())

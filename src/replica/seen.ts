@@ -1,7 +1,8 @@
 /**
- * Who has seen what, as far as this replica knows: it itself, and the other members.
+ * Computes what this replica and the other members are known to have seen.
  *
- * By what was seen here a session goes on at another node. What every member has is left out of it, so that it stays small.
+ * A session uses what was seen here to continue on another node. Events that every member has are left out to keep its
+ * token small.
  */
 import { Clock } from '../../crdts/clock.ts';
 import type { Dot } from '../../crdts/dot.ts';
@@ -11,8 +12,9 @@ import type { Tombstones } from '../sync/tombstones.ts';
 import type { Roster } from './roster.ts';
 
 /**
- * ⚑ in-vain: of the residue, what some member has, or may have: a round will bring it. Of what a leaf alone had, or a member that was
- * removed, nobody may ever hear; who waits for that waits in vain (docs/internals/decisions/0015).
+ * ⚑ in-vain: returns the part of the causal context that some member has or may have, and that a round will deliver.
+ * Events that only a leaf or a removed member had may never arrive, so nothing may wait for them
+ * (docs/internals/decisions/0015).
  */
 export function causalContextToCome({ engine }: Core, tombstones: Tombstones): Clock {
   const toCome = new Clock();
@@ -23,22 +25,23 @@ export function causalContextToCome({ engine }: Core, tombstones: Tombstones): C
   return toCome;
 }
 
-/** All that was seen here, but for what every member has as far as is known. */
+/** Returns everything seen here, minus what every member is known to have. */
 export function seenHere(core: Core, tombstones: Tombstones, roster: Roster): Clock {
   const { engine, identity } = core;
   const seen = engine.clock.clone();
   seen.addAll(causalContextToCome(core, tombstones));
-  // ⚑ known-members: of whom nobody has told yet, nobody can say what they have.
+  // ⚑ known-members: while the membership is unknown, nothing can be assumed to be on every member.
   if (!roster.isKnown) return seen;
   const others = tombstones.others().map((other) => other.clock);
   const named = notEverywhere(seen, engine.clock, others);
-  // ⚑ token-maker: whoever goes on has to have heard of this node: two that began a cluster apart do not know what the other leaves out.
+  // ⚑ token-maker: the node that continues the session must know of this node. Two nodes that founded a cluster
+  // separately cannot know what the other's token leaves out.
   const run = identity.nodes().get(identity.node)?.runs.at(-1);
   if (run !== undefined && others.some((other) => other?.has(run.actor, 1) === true)) named.add(run.actor, 1, 1);
   return named;
 }
 
-/** Ids of the members that have these dots, as far as they told; this one once they are in its clock. */
+/** Returns the ids of the members that have advertised these dots. Includes this node once they are in its clock. */
 export function holdersOf(core: Core, dots: readonly Dot[]): string[] {
   const { engine, identity } = core;
   const holders: string[] = [];

@@ -1,7 +1,7 @@
 /**
- * What a replica says of itself: its status for people, its measures for dashboards, and all that src/inspect asks.
+ * Builds a replica's status, its metrics, and the view that src/inspect queries.
  *
- * It only reads. Nothing here changes what the replica does, however often it is asked.
+ * It only reads, so calling it never changes the replica's behaviour.
  */
 import { hex, type LinkStatus, type Now } from '../protocol/terms.ts';
 import { dotCountOf } from '../../crdts/clock.ts';
@@ -25,7 +25,7 @@ import type { WallClock } from './wall-clock.ts';
 
 export interface StatusParts {
   readonly core: Core;
-  /** For people. */
+  /** The node's display name. */
   readonly name: string;
   readonly hash: (bytes: Uint8Array) => Uint8Array;
   readonly contents: Contents;
@@ -75,7 +75,7 @@ export class Status {
     };
   }
 
-  /** All nodes that were ever members, this one included. */
+  /** All nodes that were ever members, including this one. */
   members(): MemberEntry[] {
     const { identity, role } = this.#core;
     const entries = Array.from(identity.nodes().values(), ({ entry }) => entry).filter(
@@ -134,11 +134,11 @@ export class Status {
     };
   }
 
-  /** For the questions of src/inspect, as of now. */
+  /** The current state, for the queries in src/inspect. */
   subject(now: Now): Subject {
     const { engine, identity } = this.#core;
     const { tombstones, hash, journal, removalNotes, liveness } = this.#parts;
-    // Asked for many a dot: made once.
+    // Computed once, because queries cover many dots.
     let links: readonly LinkStatus[] | undefined;
     let others: readonly Other[] | undefined;
     return {

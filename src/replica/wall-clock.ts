@@ -1,18 +1,22 @@
 /**
  * Notices when this node's wall clock cannot be trusted.
  *
- * A time to live is stored as the wall time at which it ends. If the clock is far behind, that time has already passed on
- * other nodes, and passes here as soon as the clock is set. Such a write is refused instead of acknowledged and lost.
+ * A time to live is stored as the wall time at which it ends. If the clock is far behind, that time has already passed
+ * on other nodes, and passes here as soon as the clock is set. Such a write is refused instead of acknowledged and
+ * lost.
  *
- * Limits: a node without peers cannot notice a clock that is wrong but plausible. A step forward looks the same as waking
- * from sleep, so it is reported only once the clock has been set back. Nothing here survives a restart.
+ * Limits: a node without peers cannot notice a clock that is wrong but plausible. A step forward looks the same as
+ * waking from sleep, so it is reported only once the clock has been set back. Nothing here survives a restart.
  */
 import { HearsayError } from '../../crdts/error.ts';
 import { AHEAD_MAX_MS } from '../../crdts/timestamp.ts';
 import type { Core, Now } from '../sync/core.ts';
 
 export interface ClockTrouble {
-  /** `unset`: the clock is before 2020. `set back`: it was stepped back. `future writes`: writes dated in the future have arrived. */
+  /**
+   * `unset`: the clock is before 2020. `set back`: it was stepped back. `future writes`: writes dated in the future
+   * have arrived.
+   */
   readonly kind: 'unset' | 'set back' | 'future writes';
   /** The size of the step, or how far ahead the writes are; null for `unset`. */
   readonly offsetMs: number | null;
@@ -39,13 +43,13 @@ export class WallClock {
     this.#core = core;
   }
 
-  /** Call with every new time. */
+  /** Call whenever the current time is updated. */
   note({ monoMs, wallMs }: Now): void {
     const offsetMs = Math.round(this.#baseMs - (wallMs - monoMs));
     this.#baseMs = wallMs - monoMs;
     if (!(offsetMs > AHEAD_MAX_MS)) return;
     this.#step = { monoMs, offsetMs };
-    this.#core.log('warn', 'the wall clock was set back', { offsetMs });
+    this.#core.log('warn', 'wall clock was set back', { offsetMs });
   }
 
   /** A write has arrived whose timestamp, `wallMs`, is too far ahead. */
@@ -60,7 +64,9 @@ export class WallClock {
     if (2 * agreeing.length > skews.length) this.#confirmedBaseMs = now.wallMs - now.monoMs;
   }
 
-  /** Throws `ClockWrong` if a value written now with this time to live would already have expired by a correct clock. */
+  /**
+   * Throws `ClockWrong` if a value written now with this time to live would already have expired by a correct clock.
+   */
   checkTtl(ttlMs: number, now: Now): void {
     if (now.wallMs < PLAUSIBLE_MS_MIN) throw clockWrong('is not set', ttlMs);
     // This clock has run evenly since it was confirmed, so it is the other one that has jumped.
@@ -91,6 +97,6 @@ export class WallClock {
 }
 
 function clockWrong(why: string, ttlMs: number): HearsayError {
-  const text = `the clock of this node ${why}, so a value with a time to live would expire at once. Correct the clock, or write to another node`;
+  const text = `This node's clock ${why}, so a value with a time to live would expire at once. Correct the clock, or write to another node.`;
   return new HearsayError('ClockWrong', text, { ttlMs });
 }

@@ -1,14 +1,17 @@
 /**
- * Seats that leaves have left with this member, for those who go on in them (own-writer-id.ts).
+ * The member's side of reusable writer ids: it stores the ids that leaves return and offers them to later leaves
+ * (own-writer-id.ts).
  *
- * ⚑ whole-seat: a seat is kept only if my clock contains all that the leaf had seen by then. Before it is given, the leaf is told of all that
- *   my clock has.
- * ⚑ one-seat: a seat is given once. Seats are kept in memory alone: a disk that was put back to an older copy would give some of them twice.
+ * ⚑ whole-seat: an id is kept only if the local clock contains everything that the leaf had seen. The whole local clock
+ * is advertised to a leaf before it is offered an id.
+ * ⚑ one-seat: a returned id is given out only once. Ids are kept only in memory, because a disk restored from an older
+ * copy would give some out twice.
  *
- * What was left for good goes to leaves with the same token and the same prefixes, who could have written the same.
+ * An id that an ephemeral leaf released goes to leaves with the same token and prefixes, which could have made the same
+ * writes.
  *
- * Known weakness: a leaf that lies may write on in a seat that it has left. What the next one writes there is then lost to some. The two
- * have the same token, or there is no key at all.
+ * Limitation: a dishonest leaf can keep writing under an id that it returned. Some replicas then lose the next holder's
+ * writes. Both leaves have the same token, or the cluster has no key.
  */
 import { hex, unhex } from '../protocol/terms.ts';
 import { fromByteString, toByteString } from '../../crdts/bytes.ts';
@@ -19,24 +22,24 @@ import type { WriterId as SeatMessage, WriterIdLeft } from '../protocol/messages
 import type { Core } from '../sync/core.ts';
 import type { Link } from '../sync/link.ts';
 
-/** The oldest goes first. With some 200 bytes each, less than a megabyte. */
+/** The oldest is evicted first. At about 200 bytes each, they take less than a megabyte. */
 const WRITER_IDS_MAX = 4_000;
 
 interface Left extends WriterId {
-  /** Whose it may become; null: its node's alone. */
+  /** The kind of leaf that may take it (`kindOf`), or null if only its own node may. */
   readonly kind: string | null;
 }
 
-/** Leaves of one kind hold the same, and may write the same. */
+/** Leaves of the same kind hold the same prefixes and have the same permissions. */
 const kindOf = ({ info, rights }: Link): string => JSON.stringify([rights?.grant?.id, info?.interests]);
 
 export class WriterIds {
   readonly #core: Core;
-  /** By node. */
+  /** Returned ids, by node. */
   readonly #left = new Map<string, Left>();
-  /** Leaves that write under no actor, and could go on in a seat. */
+  /** Leaves that have no actor and could use a writer id. */
   readonly #asking = new Set<Link>();
-  /** Given, and not written under yet. */
+  /** Ids that were offered and are not used yet. */
   readonly #given = new Map<Link, Left>();
   #fallCount = 0;
 
@@ -44,38 +47,38 @@ export class WriterIds {
     this.#core = core;
   }
 
-  /** A leaf has said who it is, and under which actor it writes. */
+  /** Offers a writer id to a leaf whose hello names no actor. */
   met(link: Link): void {
     if (link.rights !== null && link.actor === null) this.#asks(link);
   }
 
-  /** The leaf has begun a new actor: it needs no seat. */
+  /** The leaf has taken a new actor and needs no writer id. */
   begun(link: Link): void {
     this.#asking.delete(link);
   }
 
-  /** A leaf goes on in the seat that it was given, or asks for one. Throws `NotPermitted`. */
+  /** Handles a leaf that adopts the offered writer id, or asks for one. Throws `NotPermitted`. */
   told(link: Link, { node, actor }: SeatMessage): void {
     const { info, rights } = link;
-    if (info === null || rights === null) throw notPermitted('what leaves say');
+    if (info === null || rights === null) throw notPermitted('a leaf-only message');
     if (actor.length === 0) return this.#asks(link);
     const writerId = this.#takeGiven(link, { node: hex(node), actor: toByteString(actor) as Actor });
-    if (writerId === null) throw notPermitted('that it goes on in a seat that it was not given');
+    if (writerId === null) throw notPermitted('a writer id that it was not given');
     link.info = { ...info, node: writerId.node };
     link.actor = writerId.actor;
     rights.becomes(writerId.node);
   }
 
-  /** A leaf leaves its seat, or has no use for the one that it was given. Throws `NotPermitted`. */
+  /** Handles a leaf that returns its writer id, or declines the offered one. Throws `NotPermitted`. */
   left(link: Link, message: WriterIdLeft): void {
     const writerId = { node: hex(message.node), actor: toByteString(message.actor) as Actor };
     const given = this.#takeGiven(link, writerId);
-    if (given === null && writerId.node !== link.info?.node) throw notPermitted('that it leaves the seat of another');
+    if (given === null && writerId.node !== link.info?.node) throw notPermitted("another node's writer id");
     const runs = this.#core.identity.nodes().get(writerId.node)?.runs ?? [];
     // Its node may have begun another run, elsewhere.
     if (runs.at(-1)?.actor !== writerId.actor) return;
     if (given !== null) return this.#keep(given);
-    // Who took it would go on in the newest run alone, and nobody speak for those before.
+    // The next holder would continue only the newest run, and no leaf would complete rounds for the earlier ones.
     if (message.isFree && runs.length > 1) return;
     // ⚑ whole-seat
     if (link.peer.ahead.isEmpty) this.#keep({ ...writerId, kind: message.isFree ? kindOf(link) : null });
@@ -95,7 +98,9 @@ export class WriterIds {
     else this.#give(link, writerId);
   }
 
-  /** ⚑ whole-seat: my clock has fallen back: what those who left their seats had seen may not all be in it any more. */
+  /**
+   * ⚑ whole-seat: discards the stored ids if the local clock has fallen back. It may lack what their leaves had seen.
+   */
   #forgetOld(): void {
     const { fallCount } = this.#core.engine;
     if (fallCount !== this.#fallCount) this.#left.clear();

@@ -1,10 +1,10 @@
 /**
- * How edits become events of this replica. Each gets the next dot of this run's actor, and a timestamp later than all that were
- * seen here.
+ * Turns edits into events of this replica. Each event gets the next dot of this run's actor, and a timestamp later than
+ * any seen here.
  *
- * A run has no actor before its first write. That write begins with an event that says whose actor it is
- * (src/cluster/identity.ts), so every dot belongs to a node that is known. It is a new actor, so no dot is ever used twice. Only a leaf may go
- * on under one that was left to it (own-writer-id.ts).
+ * A run has no actor until its first write. That write begins with an event that assigns the actor to this node
+ * (src/cluster/identity.ts), so every dot belongs to a known node. The actor is new, so no dot is ever reused. Only a
+ * leaf may continue an earlier actor (own-writer-id.ts).
  */
 import type { Actor, Dot } from '../../crdts/dot.ts';
 import type { Edit } from '../../crdts/engine.ts';
@@ -17,9 +17,9 @@ import type { Core, Now } from '../sync/core.ts';
 export interface WritingParts {
   readonly core: Core;
   readonly now: () => Now;
-  /** Of a leaf: the seat that a member has given it, once; null: it has none. */
+  /** On a leaf: consumes the writer id that a member has offered. Returns null if there is none. */
   readonly takeWriterId: () => WriterId | null;
-  /** An event was made here. */
+  /** Called for each event written here. */
   readonly written: (path: Path, dot: Dot) => void;
 }
 
@@ -31,7 +31,7 @@ export class Writing {
     this.#parts = parts;
   }
 
-  /** Carries out one edit; null: it decided that there is nothing to do. There has to be an actor. */
+  /** Applies one edit. Returns null if the edit had nothing to do. The run must have an actor. */
   apply(edit: Edit): Dot | null {
     const { core, now, written } = this.#parts;
     const dot = core.engine.apply(edit, this.#time.next(now().wallMs));
@@ -39,7 +39,7 @@ export class Writing {
     return dot;
   }
 
-  /** Carries out all of them or none. `before`: what has to be done first, and fails with them. */
+  /** Applies all edits or none. `before` runs first, as part of the same atomic step. */
   applyWhole(edits: readonly Edit[], before?: () => void): Dot[] {
     if (edits.length <= 1) return this.#applyAll(edits, before);
     return this.#parts.core.engine.whole(edits, () => this.#applyAll(edits, before));
@@ -56,7 +56,7 @@ export class Writing {
     return dots;
   }
 
-  /** Begins a run, if none has begun. */
+  /** Takes an actor if this run has none. */
   ensureActor(): void {
     const { core, now, takeWriterId } = this.#parts;
     if (core.engine.actor !== null) return;
@@ -66,7 +66,7 @@ export class Writing {
     core.count(writerId === null ? 'actor: begun' : 'actor: gone on');
   }
 
-  /** Says again who this node is, as an event of its own. */
+  /** Rewrites this node's record as a new event, and returns its dot. */
   declare(): Dot {
     const { engine, identity } = this.#parts.core;
     this.ensureActor();
@@ -75,7 +75,7 @@ export class Writing {
     return { actor, n: engine.clock.max(actor) };
   }
 
-  /** An event from elsewhere has this timestamp: what is written from now on is later. False when it is too far ahead. */
+  /** Observes a remote timestamp, so that later writes get later ones. Returns false if it is too far ahead. */
   observe(time: number): boolean {
     return this.#time.observe(time, this.#parts.now().wallMs);
   }
