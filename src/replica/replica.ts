@@ -20,7 +20,7 @@ import type { Actor, Dot } from '../../crdts/dot.ts';
 import { type Edit, Engine, isCorruptionError } from '../../crdts/engine.ts';
 import { HearsayError } from '../../crdts/error.ts';
 import { type Path, SYSTEM } from '../../crdts/path.ts';
-import type { Entry, Row, SentRecord } from '../../crdts/record.ts';
+import type { Row, SentRecord } from '../../crdts/record.ts';
 import { wallMsOf } from '../../crdts/timestamp.ts';
 import { decodeFrame, type Frame } from '../protocol/codec.ts';
 import type { Hello, Message } from '../protocol/messages.ts';
@@ -33,14 +33,13 @@ import type { Prefixes } from '../cluster/prefixes.ts';
 import type { ListedToken, TokenEntry } from '../cluster/tokens.ts';
 import type { Core } from '../sync/core.ts';
 import { ReplicationBacklog } from '../sync/replication-backlog.ts';
+import { Forwarding } from '../sync/forwarding.ts';
 import { Tombstones } from '../sync/tombstones.ts';
 import { readClock } from '../sync/leaf-clocks.ts';
 import { type Backlog, decodeClock, encodeClock, Link } from '../sync/link.ts';
-import { tellLinked } from '../sync/linked.ts';
 import { Parts } from '../sync/parts.ts';
 import { Presence } from '../sync/presence.ts';
 import { type Intake, Receiver } from '../sync/receiver.ts';
-import type { SecondHop } from '../sync/second-hop.ts';
 import { Sender } from '../sync/sender.ts';
 import { SyncMark } from '../sync/sync-mark.ts';
 import { Traces } from '../sync/traces.ts';
@@ -113,8 +112,6 @@ export class Replica implements ReplicaCore {
   readonly #roster: Roster;
   /** The writer ids that leaves have returned. Null on a leaf. */
   readonly #writerIds: WriterIds | null;
-  /** Null on a leaf. */
-  readonly #secondHop: SecondHop | null;
   readonly #status: Status;
   readonly #liveness: Liveness;
   readonly #writing: Writing;
@@ -144,9 +141,12 @@ export class Replica implements ReplicaCore {
     });
     this.identity = new Identity(this.engine, { ...options, granted: prefixesOf(options.grant) });
     this.#journal = new Journal(store, this.engine.shard, options.journal ?? null, options.now.wallMs);
+    const { memberParts, isEphemeral = false } = options;
+    const secondHop = options.role === 'leaf' ? null : memberParts && new memberParts.SecondHop(this.identity);
     this.#core = {
       engine: this.engine,
       identity: this.identity,
+      forwarding: new Forwarding(this.identity, secondHop),
       role: options.role,
       pace: { ...PACE, ...options.pace },
       detector: options.detector ?? DETECTOR_PRESETS.lan,
@@ -159,16 +159,14 @@ export class Replica implements ReplicaCore {
       isOneOfAll: () => this.#cluster.isOneOfAll,
       isHeldHere: (path) => this.#reach.holds(path),
       inPathOrder: (prefixes) =>
-        options.memberParts === null || options.role === 'leaf'
-          ? null
-          : new options.memberParts.PathOrder(this.engine, prefixes),
-      packGone: (seen, held) => (options.role === 'leaf' ? null : (options.memberParts?.packGone(seen, held) ?? null)),
+        memberParts === null || options.role === 'leaf' ? null : new memberParts.PathOrder(this.engine, prefixes),
+      packGone: (seen, held) => (options.role === 'leaf' ? null : (memberParts?.packGone(seen, held) ?? null)),
       count: (name) => this.#counts.count(name),
       log: (level, message, fields = {}) => this.#effects.push({ type: 'log', level, message, fields }),
     };
     const effect = (effect: Effect): unknown => this.#effects.push(effect);
     const hangUp = (link: Link, code: string, reason: string): void => this.#meeting.hangUp(link, code, reason);
-    this.wallClock = options.memberParts && new options.memberParts.WallClock(this.#core);
+    this.wallClock = memberParts && new memberParts.WallClock(this.#core);
     this.#presence = new Presence(this.#core, (each) => this.#effects.push(each));
     this.#writing = new Writing({
       core: this.#core,
@@ -176,11 +174,9 @@ export class Replica implements ReplicaCore {
       takeWriterId: () => this.#ownWriterId?.take() ?? null,
       written: (path, dot) => this.#onWritten(path, dot),
     });
-    const { memberParts, isEphemeral = false } = options;
     this.#memberParts = memberParts;
     this.#ownWriterId = options.role === 'leaf' ? new OwnWriterId({ core: this.#core, isEphemeral, hangUp }) : null;
     this.#writerIds = this.#ownWriterId !== null || memberParts === null ? null : new memberParts.Seats(this.#core);
-    this.#secondHop = this.#ownWriterId !== null || memberParts === null ? null : new memberParts.SecondHop(this.#core);
     this.#replicationBacklog = new ReplicationBacklog(this.#core);
     this.#holding = new Holding({
       core: this.#core,
@@ -222,10 +218,10 @@ export class Replica implements ReplicaCore {
       hangUp,
       effect,
     });
-    this.#leaves = new Leaves({ core: this.#core, memberParts: options.memberParts, hangUp });
+    this.#leaves = new Leaves({ core: this.#core, memberParts, hangUp });
     this.#liveness = new Liveness({
       core: this.#core,
-      memberParts: options.memberParts,
+      memberParts,
       options: this.#core.detector,
       clockOf: (node) => this.#tombstones.clockOf(node),
       owedTo: (clock) => this.#replicationBacklog.owedTo(clock),
@@ -600,10 +596,7 @@ export class Replica implements ReplicaCore {
 
   #handle(peer: Peer, message: Message, number: number, now: Now): void {
     const { link, sender } = peer;
-    if ('told' in message) {
-      const dots = this.#comparing.told(link, message.told);
-      sender.relays.told(dots, (actor) => this.identity.nodeOf(actor), now.monoMs);
-    }
+    if ('told' in message) sender.advertised(this.#comparing.told(link, message.told), now.monoMs);
     switch (message.type) {
       case 'hello':
         return this.#meeting.greeted(link, message, now);
@@ -656,7 +649,7 @@ export class Replica implements ReplicaCore {
         link.heardTime(message.wallMs, now);
         return this.#liveness.heartbeat(link, message.suspects, now);
       case 'linked':
-        return this.#secondHop?.told(link, message);
+        return this.#core.forwarding.secondHop?.told(link, message);
       case 'trace':
         checkIsMember(link);
         return peer.traces.expect(decodeClock(message.dots), message.context);
@@ -710,7 +703,7 @@ export class Replica implements ReplicaCore {
     this.#roster.told(link);
     this.#holding.caughtUp(link);
     this.#ownWriterId?.caughtUp(link);
-    this.#secondHop?.caughtUp(link);
+    this.#core.forwarding.secondHop?.caughtUp(link);
     this.#cluster.caughtUp(link);
   }
 
@@ -727,25 +720,19 @@ export class Replica implements ReplicaCore {
 
   #taken(link: Link, records: readonly SentRecord[]): void {
     let latest = 0;
-    const others = [...this.#peers.values()].filter((peer) => peer.link !== link);
     for (const { path, entries } of records) {
       for (const { time } of entries) latest = Math.max(latest, time);
-      for (const { sender } of others) if (this.#isRelayed(link, entries, sender)) sender.written(path);
       if (path.startsWith(SYSTEM)) this.#noticeActors(link);
     }
-    for (const { link: to, sender } of others)
-      for (const { path } of this.#secondHop?.passedOn(records, link, to) ?? []) sender.written(path);
+    for (const { link: to, sender } of this.#peers.values()) {
+      if (to === link) continue;
+      for (const { path } of this.#core.forwarding.select(records, link, to, this.#now.monoMs)) sender.written(path);
+    }
     for (const context of this.#peers.get(link.id)?.traces.arrived(records) ?? [])
       this.#effects.push({ type: 'traced', node: link.info?.node ?? '', context });
     if (latest === 0 || this.#writing.observe(latest)) return;
     this.#counts.count('timestamps too far ahead');
     this.wallClock?.noteFutureWrite(wallMsOf(latest), this.#now);
-  }
-
-  /** Forwards a leaf's writes as if they were local, and the writes of members that the peer cannot reach. */
-  #isRelayed(source: Link, entries: readonly Entry[], { relays }: Sender): boolean {
-    if (source.info?.role === 'leaf') return true;
-    return relays.isAny && entries.some(({ actor }) => relays.isNeeded(this.identity.nodeOf(actor), this.#now.monoMs));
   }
 
   /** Learns the actor of a peer that took one after its hello, from the actor's first event. */
@@ -792,7 +779,7 @@ export class Replica implements ReplicaCore {
     const late = this.#parts.late(now.monoMs);
     if (late !== null) this.#meeting.hangUp(late, 'TooSlow', 'A multi-part message blocked other peers.');
     this.#cluster.sweep();
-    tellLinked(this.#core, this.#liveness.suspects);
+    this.#core.forwarding.reportLinks(this.#links.values(), this.#liveness.suspects);
     this.wallClock?.sweep(now);
     this.#expiry.sweep(now);
     this.#rescue.sweep();

@@ -8,6 +8,7 @@ import type { Engine } from '../../crdts/engine.ts';
 import type { Path } from '../../crdts/path.ts';
 import type { DetectorOptions } from '../cluster/detector.ts';
 import type { Identity } from '../cluster/identity.ts';
+import type { Forwarding } from './forwarding.ts';
 import type { Link } from './link.ts';
 import type { PathOrder } from './path-order.ts';
 import type { PeerClock } from './peer-clock.ts';
@@ -15,6 +16,7 @@ import type { PeerClock } from './peer-clock.ts';
 export interface Core {
   readonly engine: Engine;
   readonly identity: Identity;
+  readonly forwarding: Forwarding;
   readonly role: Role;
   readonly pace: Pace;
   readonly detector: DetectorOptions;

@@ -114,6 +114,12 @@ export interface PeerInfo {
   readonly readsGone: boolean;
 }
 
+/** Whether a peer gets a writer's events only from here, and until when that is assumed. */
+interface Route {
+  readonly isNeeded: boolean;
+  readonly untilMs: number;
+}
+
 export type LinkState = 'hello' | 'comparing' | 'ready' | 'closed';
 
 export class Link {
@@ -133,8 +139,10 @@ export class Link {
   /** Dots in the local clock that were neither advertised to this peer nor received from it. */
   readonly unadvertised = new Clock();
   readonly unadvertisedWatermarks = new Clock();
-  /** The list of reachable members last advertised to this peer (linked.ts). */
+  /** The list of reachable members last advertised to this peer (forwarding.ts). */
   advertisedLinked = '';
+  /** The peer's routes by writer node (forwarding.ts). Null until it has been in sync, and empty in a full mesh. */
+  routes: Map<string | null, Route> | null = null;
 
   /** The credentials that the peer proved before its hello. Null if none were required. */
   readonly proven: Proven | null;

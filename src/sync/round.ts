@@ -31,7 +31,6 @@ import { isBelow } from './watermarks.ts';
 import { encodeClock, type Link } from './link.ts';
 import type { Outbox } from './outbox.ts';
 import type { PathOrder } from './path-order.ts';
-import type { Relays } from './relays.ts';
 import { sizeOf } from './sizes.ts';
 
 /** Dots read from the index at a time, at most. */
@@ -71,7 +70,6 @@ type Phase =
 export interface Way {
   readonly link: Link;
   readonly outbox: Outbox;
-  readonly relays: Relays;
 }
 
 /** Begins a round. `target` is what the peer lacks. `changedMax` limits the paths that may change ahead of the walk. */
@@ -100,7 +98,6 @@ export class Round {
   readonly #core: Core;
   readonly #link: Link;
   readonly #outbox: Outbox;
-  readonly #relays: Relays;
   #phase: Phase = 'walking';
   /**
    * Dots still to walk. `#own` go first, as no other node is expected to deliver them. `#others` follow after a delay.
@@ -136,19 +133,11 @@ export class Round {
   /** Dots read per step. It shrinks for large records, because dots that do not fit the frame must be read again. */
   #walkDots = WALK_DOTS;
 
-  constructor(
-    core: Core,
-    { link, outbox, relays }: Way,
-    target: Clock,
-    isSlow: boolean,
-    changedMax: number,
-    { monoMs }: Now,
-  ) {
+  constructor(core: Core, { link, outbox }: Way, target: Clock, isSlow: boolean, changedMax: number, { monoMs }: Now) {
     this.target = target;
     this.#core = core;
     this.#link = link;
     this.#outbox = outbox;
-    this.#relays = relays;
     this.#changedMax = changedMax;
     target.forEach((actor, from, to) => (this.#isMineToDeliver(actor) ? this.#own : this.#others).add(actor, from, to));
     this.#othersMs = this.#hasOtherPeers() ? this.#whileFrom(monoMs) : monoMs;
@@ -300,7 +289,7 @@ export class Round {
         }
         visited.add(path);
         records.push(record);
-        if (remaining === this.#others) this.#relays.missed(identity.nodeOf(actor), now.monoMs);
+        if (remaining === this.#others) this.#core.forwarding.missed(this.#link, actor, now.monoMs);
         for (const entry of row.entries) {
           this.#own.remove(entry.actor, entry.n);
           this.#others.remove(entry.actor, entry.n);

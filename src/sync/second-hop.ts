@@ -1,34 +1,35 @@
 /**
- * Selects the records that a member forwards immediately because a peer has reported that it cannot reach the writer
- * (linked.ts).
+ * The members' part of the forwarding policy (forwarding.ts): it forwards a member's records to a peer that has
+ * reported that it cannot reach that member.
  *
  *       ┌── B ──┐
  *     A           D      A and D both reach B and C. B and C know this and independently choose B to forward
  *       └── C ──┘        A's writes: among the nodes in between, B comes next after A in the ring of ids.
  *
  * A write thus crosses two hops without waiting for a round, and reaches each node once. Only the writer's neighbours
- * forward to members, because nodes further away do not know the other routes (relays.ts). Leaves have few links, so
+ * forward to members, because nodes further away do not know the other routes (forwarding.ts). Leaves have few links, so
  * they get records that arrived by any route.
  *
  * Only latency depends on this. An anti-entropy round delivers what is not forwarded, for example if B is an older
  * build.
  */
 import type { SentRecord } from '../../crdts/record.ts';
+import type { Identity } from '../cluster/identity.ts';
 import { readIds } from '../protocol/ids.ts';
 import type { Linked } from '../protocol/messages.ts';
-import type { Core } from './core.ts';
 import type { Link } from './link.ts';
 
 export class SecondHop {
-  readonly #core: Core;
+  readonly #identity: Identity;
   /** The members that each peer reaches. A peer that reaches all members has no entry. */
   readonly #heard = new WeakMap<Link, ReadonlySet<string>>();
   readonly #caughtUp = new WeakSet<Link>();
 
-  constructor(core: Core) {
-    this.#core = core;
+  constructor(identity: Identity) {
+    this.#identity = identity;
   }
 
+  /** Handles a peer's report of the members that it can reach. */
   told(link: Link, { members }: Linked): void {
     if (members.length === 0) this.#heard.delete(link);
     else this.#heard.set(link, readIds(members));
@@ -42,11 +43,11 @@ export class SecondHop {
   }
 
   /**
-   * Returns the records received on `from` that should be forwarded on `to`. A leaf's records always go to all links.
+   * Returns the records received on `from` that should be forwarded on `to`.
    */
-  passedOn(records: readonly SentRecord[], from: Link, to: Link): readonly SentRecord[] {
+  select(records: readonly SentRecord[], from: Link, to: Link): readonly SentRecord[] {
     if (from.info?.role !== 'member') return [];
-    const { identity } = this.#core;
+    const identity = this.#identity;
     const source = from.info.node;
     const heard = this.#heard.get(to);
     if (heard === undefined || heard.has(source) || !this.#caughtUp.has(from)) return [];

@@ -18,7 +18,6 @@ import type { Answers } from './answers.ts';
 import { type Core, jittered } from './core.ts';
 import type { Link } from './link.ts';
 import { Outbox } from './outbox.ts';
-import { Relays } from './relays.ts';
 import { beginRound, type Round } from './round.ts';
 import { sizeOf } from './sizes.ts';
 
@@ -38,8 +37,6 @@ export class Sender {
   readonly #outbox: Outbox;
   /** The peer's open read requests. */
   readonly answers: Answers | null;
-  /** The other writers whose events are pushed to the peer. */
-  readonly relays: Relays;
   #isAnswering = false;
   readonly #pending = new Set<Path>();
   #round: Round | null = null;
@@ -59,7 +56,6 @@ export class Sender {
     this.#link = link;
     this.#roundMs = nowMs;
     this.#outbox = new Outbox(core, link, (path) => this.#sent(path));
-    this.relays = new Relays(this.#outbox.dots);
     this.answers = answersTo === null ? null : new answersTo(core, link, this.#outbox);
   }
 
@@ -164,14 +160,7 @@ export class Sender {
     this.#roundMs = Number.POSITIVE_INFINITY;
     if (!this.#isMissingSomething()) return this.#rest();
     const target = this.#link.peer.behind.minus(this.#walked);
-    const { relays } = this;
-    this.#round = beginRound(
-      this.#core,
-      { link: this.#link, outbox: this.#outbox, relays },
-      target,
-      this.#changedMax,
-      now,
-    );
+    this.#round = beginRound(this.#core, { link: this.#link, outbox: this.#outbox }, target, this.#changedMax, now);
   }
 
   #beginAgain(now: Now): void {
@@ -189,6 +178,11 @@ export class Sender {
   }
 
   // ---------------------------------------------------------------- replies from the peer
+
+  /** The peer has advertised these dots. */
+  advertised(dots: Clock, nowMs: number): void {
+    this.#core.forwarding.advertised(this.#link, dots, this.#outbox.dots, nowMs);
+  }
 
   /** The peer has applied all messages up to `upTo`, but they are not durable yet. */
   arrived(upTo: number): void {
@@ -227,7 +221,8 @@ export class Sender {
   /** The peer has everything that is here. */
   #rest(): void {
     this.#roundMs = Number.POSITIVE_INFINITY;
-    this.relays.hasBegun = true;
+    // Anything that the peer lacks after this is new, so route detection can start.
+    this.#link.routes ??= new Map();
   }
 
   /** Retries with exponential backoff, because the reason for the refusal may persist. */

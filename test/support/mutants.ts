@@ -351,8 +351,8 @@ export const MUTANTS: readonly Mutant[] = [
       ),
       patch(
         'src/sync/sender.ts',
-        'target,\n      this.#changedMax,\n      now,\n    );',
-        'target,\n      this.#changedMax,\n      now,\n    );\n    this.#round.early = this.early;',
+        'target, this.#changedMax, now);',
+        'target, this.#changedMax, now);\n    this.#round.early = this.early;',
       ),
       patch(
         'src/sync/round.ts',
