@@ -410,11 +410,7 @@ export const MUTANTS: readonly Mutant[] = [
     rule: 'next-message',
     without: 'a lost or repeated message is noticed',
     patches: [
-      patch(
-        'src/replica/replica.ts',
-        'if (!peer.link.isNext(number)) throw',
-        'if (!peer.link.isNext(number) && number < 0) throw',
-      ),
+      patch('src/replica/replica.ts', 'if (!peer.link.isNext(number))', 'if (!peer.link.isNext(number) && number < 0)'),
     ],
   },
   {
