@@ -3,10 +3,15 @@
  * release. `facts` holds the details (the key, a byte count, a limit), and `cause` holds the underlying error.
  */
 
+import type { ErrorCode } from './error-code.ts';
+
+/** The type admits other strings, because a newer node may send a code that this version does not know. */
+type AnyCode = ErrorCode | (string & {});
+
 export class HearsayError extends Error {
   override readonly name = 'HearsayError';
   /** A stable identifier such as `InvalidValue` or `StorageFailed`. docs/reference/ERRORS.md lists all codes. */
-  readonly code: string;
+  readonly code: AnyCode;
   readonly facts: Readonly<Record<string, unknown>>;
 
   /**
@@ -19,7 +24,7 @@ export class HearsayError extends Error {
   }
 
   /** `message` says what happened, to what, and what to do next. */
-  constructor(code: string, message: string, facts: Readonly<Record<string, unknown>> = {}, cause?: unknown) {
+  constructor(code: AnyCode, message: string, facts: Readonly<Record<string, unknown>> = {}, cause?: unknown) {
     super(message, cause === undefined ? undefined : { cause });
     this.code = code;
     this.facts = facts;
@@ -30,5 +35,9 @@ export class HearsayError extends Error {
  * Creates the error for something too long, deep or large. `limit` appears in the message and in the facts. `what`
  * starts the sentence. `advice` ends it, without a full stop.
  */
-export const overLimit = (code: string, what: string, limit: number, advice: string): HearsayError =>
+export const overLimit = (code: ErrorCode, what: string, limit: number, advice: string): HearsayError =>
   new HearsayError(code, `${what} exceeds the limit of ${limit}: ${advice}.`, { limit });
+
+/** Returns true if `error` is a `HearsayError` with one of these codes. */
+export const hasCode = (error: unknown, codes: readonly ErrorCode[]): error is HearsayError =>
+  error instanceof HearsayError && codes.some((code) => code === error.code);

@@ -33,6 +33,7 @@ export type {
   WaitsFor,
 } from './inspect/reports.ts';
 export { HearsayError } from '../crdts/error.ts';
+export type { ErrorCode } from '../crdts/error-code.ts';
 export type {
   BiasOption,
   CounterHandle,

@@ -15,7 +15,8 @@
 import type { Effect, LinkId, Now, PeerState, PresenceWord } from '../protocol/terms.ts';
 import type { Dot } from '../../crdts/dot.ts';
 import type { Edit, Engine } from '../../crdts/engine.ts';
-import { HearsayError } from '../../crdts/error.ts';
+import { HearsayError, hasCode } from '../../crdts/error.ts';
+import type { ErrorCode } from '../../crdts/error-code.ts';
 import type { Path } from '../../crdts/path.ts';
 import type { Clock } from '../../crdts/clock.ts';
 import { Write } from './write.ts';
@@ -263,11 +264,11 @@ export class Node {
     try {
       return this.#replica.write(edits, at, trace);
     } catch (error) {
-      const isStorages = isOfStorage(error);
+      const isStorageError = hasCode(error, STORAGE_ERRORS);
       // A single edit is validated before anything is written.
-      const isWhole = error instanceof HearsayError && (edits.length === 1 || EARLY_REFUSALS.has(error.code));
+      const isWhole = edits.length === 1 ? error instanceof HearsayError : hasCode(error, EARLY_REFUSALS);
       // Otherwise the batch is partly applied and must never be committed.
-      if (isStorages || !isWhole) this.#fail(error);
+      if (isStorageError || !isWhole) this.#fail(error);
       this.#refused(error);
       throw error;
     }
@@ -672,15 +673,27 @@ export class Node {
 }
 
 /** Errors that are detected before any edit of a batch is applied: a leaf's permissions and corrupt records. */
-const EARLY_REFUSALS: ReadonlySet<string> = new Set(['OutsideInterests', 'NotPermitted', 'RecordDamaged']);
+const EARLY_REFUSALS: readonly ErrorCode[] = ['OutsideInterests', 'NotPermitted', 'RecordDamaged'];
 
 const closedError = (): HearsayError => new HearsayError('StorageClosed', 'The store is closed. Open it again.');
 
-const isOfStorage = (cause: unknown): cause is HearsayError =>
-  cause instanceof HearsayError && /^(Storage|PageDamaged$|FormatTooNew$)/.test(cause.code);
+/** The errors that a storage raises. A failed store reports them unchanged. */
+const STORAGE_ERRORS: readonly ErrorCode[] = [
+  'FormatTooNew',
+  'PageDamaged',
+  'StorageCleared',
+  'StorageClosed',
+  'StorageFailed',
+  'StorageFull',
+  'StorageLocked',
+  'StorageMissing',
+  'StorageReadOnly',
+  'StorageTorn',
+  'StorageUnavailable',
+];
 
 function failureOf(cause: unknown): HearsayError {
-  if (isOfStorage(cause)) return cause;
+  if (hasCode(cause, STORAGE_ERRORS)) return cause;
   const text = 'The store has failed and refuses writes. Committed data is kept. Open the store again.';
   return new HearsayError('StorageFailed', text, {}, cause);
 }

@@ -264,7 +264,7 @@ export class Inspector {
     try {
       this.#host.repair();
     } catch (error) {
-      if (error instanceof HearsayError && !error.code.startsWith('StorageF')) return error.message;
+      if (error instanceof HearsayError && !['StorageFailed', 'StorageFull'].includes(error.code)) return error.message;
       throw error;
     }
     const endMs = performance.now() + REPAIR_MS;

@@ -12,6 +12,7 @@ const listed = new Set(Array.from(document.matchAll(/`([A-Z][A-Za-z]+)`/g), ([, 
 listed.delete('HearsayError');
 listed.delete('ClientError');
 listed.delete('Storage');
+listed.delete('ErrorCode');
 
 interface Node {
   readonly type: string;
@@ -90,6 +91,13 @@ const statuses = new Map(
   ),
 );
 
+const UNION = 'crdts/error-code.ts';
+
+test('the type ErrorCode has exactly the codes of the document', () => {
+  const union = sources.find(({ path }) => path === UNION)?.nodes.map(textOf);
+  expect(new Set(union?.filter((code) => code !== undefined))).toEqual(listed);
+});
+
 test('every code in the sources is in the document', () => {
   const codes = new Set([...made.map(({ code }) => code), ...statuses.keys()].filter((code) => code !== undefined));
   expect(codes.size).toBeGreaterThan(50);
@@ -97,7 +105,7 @@ test('every code in the sources is in the document', () => {
 });
 
 test('every code in the document is in the sources', () => {
-  const texts = new Set(sources.flatMap(({ nodes }) => nodes.map(textOf)));
+  const texts = new Set(sources.flatMap(({ path, nodes }) => (path === UNION ? [] : nodes.map(textOf))));
   expect([...listed].filter((code) => !texts.has(code) && !statuses.has(code))).toEqual([]);
 });
 
