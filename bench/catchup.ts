@@ -108,7 +108,7 @@ export async function meet(
   relay.cut();
   await sleep(CUT_MS);
   await apart();
-  const connected = relay.repair();
+  const connected = relay.reconnect();
   await connected;
   const ms = Math.max(...(await Promise.all([left.call(synced), right.call(synced)])));
   await sleep(QUIET_MS);

@@ -81,7 +81,7 @@ export class Relay {
   }
 
   /** Begins to count anew, and lets connections come; resolves when one has. */
-  repair(): Promise<void> {
+  reconnect(): Promise<void> {
     this.forget();
     this.#isCut = false;
     return new Promise((resolve) => {

@@ -1,10 +1,13 @@
 /** A document that is deleted on one replica while it is edited on another. */
+import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import * as Y from 'yjs';
 import { DocumentLog } from '../../crdts/document-log.ts';
 import { document } from '../../src/documents/automerge.ts';
 import { HearsayProvider } from '../../src/documents/yjs.ts';
 import type { OpenOptions, Store } from '../../src/index.ts';
+import { runs } from '../support/effort.ts';
+import { eventually } from '../support/eventually.ts';
 import { startProxy } from '../support/proxy.ts';
 import { afterEachTidy, later, openStore, temporaryDir, until } from '../support/stores.ts';
 
@@ -159,6 +162,38 @@ describe('a delete that has seen every edit stays', () => {
     await sync(leaf);
     expect([read(hub).length, restores(leaf), restores(hub)]).toEqual([42, 0, 0]);
   });
+});
+
+test('after any edits, deletes and partitions, all replicas have one readable document', async () => {
+  const step = fc.tuple(fc.nat(2), fc.constantFrom('type', 'type', 'type', 'compact', 'delete', 'sync', 'cut'));
+  await fc.assert(
+    fc.asyncProperty(fc.array(step, { minLength: 8, maxLength: 14 }), async (steps) => {
+      const { hub, cable, openLeaf } = await house();
+      const leaves = [await openLeaf(), await openLeaf()];
+      const stores = [hub, ...leaves];
+      const syncAll = async (): Promise<void> => {
+        cable.mend();
+        for (const store of [...leaves, hub, ...leaves, hub, ...leaves]) await store.synced();
+      };
+      await syncAll();
+      for (const [who, does] of steps) {
+        const store = stores[who] as Store;
+        if (does === 'cut') cable.cut();
+        else if (does === 'sync') await syncAll();
+        else if (does === 'delete') await store.delete('note');
+        else await type(store, ...Array<string>(does === 'type' ? 1 : 36).fill('x'));
+      }
+      await syncAll();
+      await eventually(() => {
+        expect(new Set(stores.map(read)).size).toBe(1);
+        const provider = provide(hub);
+        provider.destroy();
+        expect(provider.doc.store.pendingStructs).toBeNull();
+      });
+      for (const store of stores) await store.close();
+    }),
+    { numRuns: runs(2) },
+  );
 });
 
 test('idle editors write nothing, also beside a change that can never be applied', async () => {

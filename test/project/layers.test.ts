@@ -313,7 +313,7 @@ describe('the checker', () => {
     ['crdts/types/set.ts', `export type { Clock } from '../clock.ts';`],
     ['src/replica/stream.ts', `import { join } from '../../crdts/index.ts'; import { x } from '../sync/link.ts';`],
     ['src/protocol/codec.ts', `import { Packr } from 'msgpackr'; import { pack } from 'msgpackr/index-no-eval';`],
-    ['src/http/server.ts', `import http from 'node:http'; import 'ws'; import '../../replica/a.ts';`],
+    ['src/http/server.ts', `import http from 'node:http'; import 'ws'; import '../replica/a.ts';`],
     ['src/node/node.ts', `import '../storage/lmdb/lmdb.ts'; import './config.ts'; import 'pino';`],
     ['src/testing/simulator.ts', `import { Node } from '../node/node.ts'; import '../../crdts/dot.ts';`],
     [
