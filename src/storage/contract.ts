@@ -1,67 +1,69 @@
 /**
- * What a replica needs of a disk: an ordered store whose writes are collected and committed as atomic, durable batches.
+ * The storage interface of a replica: an ordered store that collects writes and commits them as atomic, durable
+ * batches.
  *
- * Life of a write: `put` and `delete` are visible to `get` and `range` at once (pending); `commit()` closes the batch
- * collected so far; its promise resolves when that batch, and every one before it, is durable. Batches become durable in
- * the order of their commits, each whole or not at all.
+ * `get` and `range` see a `put` or `delete` immediately, while it is still pending. `commit()` closes the current
+ * batch. Its promise resolves when that batch and all earlier ones are durable. Batches become durable in commit order.
  *
- * When a commit fails its promise rejects with `StorageFailed`, or with `StorageFull` when there was no room, and so does
- * every later one; all that was pending is dropped, so that reads show the durable state again, and writes throw that
- * error until the storage is reopened.
- * A store that went on after a lost write would tell peers of events that it does not have.
+ * A failed commit rejects with `StorageFailed`, or with `StorageFull` if there is no space, and so does every later
+ * commit. All pending writes are dropped, so reads show the durable state. Writes throw the same error until the
+ * storage is reopened. A store that continued after a lost write would advertise events that it does not have.
  */
 import type { HearsayError } from '../../crdts/error.ts';
 import type { OrderedStore } from '../../crdts/store.ts';
 
 export type Durability =
-  /** A commit resolves once its batch was fsynced. Concurrent commits share one fsync. */
+  /** A commit resolves once its batch is fsynced. Concurrent commits share one fsync. */
   | 'strict'
-  /** A commit resolves once the operating system has its batch: it outlives the process, not a power cut. */
+  /**
+   * A commit resolves once the operating system has its batch. The batch survives a process crash, but not a power cut.
+   */
   | 'relaxed';
 
 export interface Storage extends OrderedStore {
   readonly kind: string;
-  /** Bytes of keys and values that are written and not yet durable; a key written twice may count twice. */
+  /** Bytes of keys and values that are written but not yet durable. A key written twice may count twice. */
   readonly pendingBytes: number;
   /**
-   * Closes the current batch. With nothing written since the last commit: resolves when that one is durable.
-   * Concurrent commits may return the same promise.
+   * Closes the current batch. If the batch is empty, resolves when the previous commit is durable. Concurrent commits
+   * may return the same promise.
    */
   commit(): Promise<void>;
   /**
-   * Gives up: everything from here on is as if a commit had failed with `error`. For when what is pending must not become
-   * durable, such as half of a batch. (A storage in memory cannot take it back, and only takes nothing more.)
+   * Fails the storage as if a commit had failed with `error`. Use it when pending writes, such as half of a batch, must
+   * not become durable. The memory storage cannot roll back, and only rejects further writes.
    */
   abandon(error: HearsayError): void;
   /**
-   * What is durable at this moment (in memory: what was committed), to be read for as long as it takes while writing goes on.
+   * Returns a view of the durable state (in memory, the committed state). It stays unchanged while writes continue.
    *
-   * On a disk it costs nothing to make, but while it is open no room is used again: the file grows by every page that is
-   * rewritten meanwhile, at worst 4 KiB and more for each record that is written. In memory it is a copy.
+   * On disk, taking a snapshot is free, but no space is reused while it is open. The file grows by every page rewritten
+   * meanwhile, in the worst case by 4 KiB or more per record written. In memory, a snapshot is a copy.
    */
   snapshot(): Snapshot;
   /**
-   * For who is about to conclude something from what is missing: throws `PageDamaged` where the disk has damaged the file below the records. From
-   * there on nothing is written any more, and reads throw that error in the place of what is damaged, and go on behind it (its facts say
-   * where). Reads all there is. Absent where there is no such file.
+   * Checks the whole data file, and throws `PageDamaged` if a page is corrupt. Call it before drawing conclusions from
+   * missing data. Once corruption is found, writes fail, and a read that reaches it throws `PageDamaged`. The error's
+   * facts give the unreadable key range, so that the caller can resume after it. Absent if there is no data file.
    */
   readonly refuseDamaged?: () => void;
-  /** Resolves once such damage is found, or that all is gone, whoever comes upon it. */
+  /** Resolves when any operation finds corruption, or finds that the data was removed. */
   readonly damage?: Promise<HearsayError>;
   /**
-   * Commits what is pending, then releases everything, also when that commit fails: then it rejects with its error.
-   * Idempotent. From the call on every other method throws `StorageClosed`, and `commit` rejects with it. Closes snapshots, too.
+   * Commits pending writes and releases all resources, including snapshots. If that commit fails, it still releases
+   * them and rejects with the commit's error. Idempotent. After the call, other methods throw `StorageClosed` and
+   * `commit` rejects with it.
    */
   close(): Promise<void>;
 }
 
 /**
- * A store at one instant: what a backup, a check of everything, and whoever looks into a directory read. A range may be left
- * standing for as long as one likes: nothing changes under it. Writes throw `StorageReadOnly`.
+ * A store at one instant, as read by backups, verification and read-only views. A range may stay open for any length of
+ * time, because the data never changes. Writes throw `StorageReadOnly`.
  */
 export interface Snapshot extends OrderedStore {
-  /** As that of `Storage`; there where damage is known. */
+  /** See `Storage.refuseDamaged`. Present only if corruption has been found. */
   readonly refuseDamaged?: () => void;
-  /** Releases it: then reads throw `StorageClosed`. Idempotent. */
+  /** Releases the snapshot. Later reads throw `StorageClosed`. Idempotent. */
   close(): void;
 }

@@ -4,8 +4,8 @@ import { open } from 'node:fs/promises';
 import { isFull, storageFailed, storageFull } from './storage-errors.ts';
 
 /**
- * The directory cannot be synced here, and the disk is not at fault: Windows and some network and FUSE file systems do not
- * support it, and a directory that may be written but not read cannot be opened.
+ * Error codes that mean a directory cannot be synced although the disk is healthy. Windows and some network and FUSE
+ * file systems do not support it, and a directory without read permission cannot be opened.
  */
 const UNSUPPORTED: ReadonlySet<unknown> = new Set([
   'EACCES',
@@ -22,13 +22,13 @@ export const syncFile = (path: string): Promise<void> => sync(path, 'r+');
 /** Makes files that were created, renamed or removed in the directory survive a power cut. */
 export const syncDirectory = (path: string): Promise<void> => sync(path, 'r').catch(throwIfSupported);
 
-/** As `syncDirectory`, of a data directory. Throws `StorageFull`, `StorageFailed`. */
+/** `syncDirectory` for a data directory. Throws `StorageFull` or `StorageFailed`. */
 export const syncStoreDirectory = (dir: string): Promise<void> =>
   syncDirectory(dir).catch((cause: unknown) => {
     throw isFull(cause) ? storageFull(dir, cause) : storageFailed(dir, cause);
   });
 
-/** As `syncDirectory`, for synchronous callers. */
+/** The synchronous version of `syncDirectory`. */
 export function syncDirectoryNow(path: string): void {
   try {
     const descriptor = openSync(path, 'r');

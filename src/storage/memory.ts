@@ -1,6 +1,7 @@
 /**
- * A storage without a disk: for tests, caches and replicas that may forget. Everything a disk storage promises holds
- * except durability, so that code which works on it works on a disk: commits resolve later, in order, never at once.
+ * In-memory storage for tests, caches and replicas that need no persistence. It keeps the whole storage contract except
+ * durability, so code that works with it also works on disk. In particular, commits resolve asynchronously and in
+ * order.
  */
 import { storageReadOnly } from './refusals.ts';
 import { HearsayError } from '../../crdts/error.ts';
@@ -8,7 +9,7 @@ import { MemoryStore } from '../../crdts/memory.ts';
 import type { Key, RangeOptions } from '../../crdts/store.ts';
 import type { Snapshot, Storage } from './contract.ts';
 
-/** A new, empty storage. What it holds is gone once it is closed. */
+/** Creates an empty in-memory storage. Its data is lost when it is closed. */
 export function memoryStorage(): Storage {
   return new MemoryStorage();
 }
@@ -20,7 +21,7 @@ class MemoryStorage implements Storage {
   #committingBytes = 0;
   #failure: HearsayError | undefined;
   readonly #snapshots = new Set<Snapshot>();
-  /** What was there before the open batch. */
+  /** The previous values of the keys in the open batch. */
   readonly #before = new Map<Key, Uint8Array | undefined>();
 
   get pendingBytes(): number {
@@ -136,5 +137,5 @@ export class MemorySnapshot implements Snapshot {
 }
 
 function refuseClosed(): never {
-  throw new HearsayError('StorageClosed', 'This storage is closed: open another one.');
+  throw new HearsayError('StorageClosed', 'This storage is closed. Open a new one.');
 }

@@ -1,13 +1,13 @@
-/** What any storage refuses, on a disk, in memory or in a browser. */
+/** Errors shared by all storages: on disk, in memory and in a browser. */
 import { HearsayError } from '../../crdts/error.ts';
 
-/** `what`: the store in a directory, or a snapshot. */
+/** `what` names the store or snapshot, and starts the message. */
 export function storageReadOnly(what: string, facts: Readonly<Record<string, unknown>> = {}): HearsayError {
-  return new HearsayError('StorageReadOnly', `${what} is there to be looked into: it cannot be written.`, facts);
+  return new HearsayError('StorageReadOnly', `${what} is read-only and cannot be written.`, facts);
 }
 
 export function storageClosed(dir: string): HearsayError {
-  return new HearsayError('StorageClosed', `The store in ${dir} is closed: open it again.`, { dir });
+  return new HearsayError('StorageClosed', `The store in ${dir} is closed. Open it again.`, { dir });
 }
 
 export function messageOf(cause: unknown): string {

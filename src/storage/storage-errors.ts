@@ -1,10 +1,13 @@
-/** The errors that both opening and writing a store on a disk can end in, and how to tell them apart. */
+/** The errors that opening or writing an on-disk store can raise, and how system and LMDB errors map to them. */
 import { statfsSync } from 'node:fs';
 import { constants } from 'node:os';
 import { HearsayError } from '../../crdts/error.ts';
 import { messageOf } from './refusals.ts';
 
-/** LMDB's MDB_MAP_FULL, and a full disk of Windows; lmdb-js gives numbers where Node gives names. */
+/**
+ * 112 is Windows' code for a full disk, and -30792 is LMDB's MDB_MAP_FULL. lmdb-js reports numbers where Node reports
+ * names.
+ */
 const FULL_CODES: readonly unknown[] = [
   'ENOSPC',
   'EDQUOT',
@@ -14,18 +17,18 @@ const FULL_CODES: readonly unknown[] = [
   -30_792,
 ];
 
-/** Of a copy that fails, lmdb-js tells the system's text alone. */
+/** For a failed copy, lmdb-js reports only the system's message and no code. */
 const FULL_TEXTS = /^(No space left on device|Disk quota exceeded|There is not enough space on the disk)/;
 
-/** Whether `error` says that there was no room, on the disk or in the map. */
+/** Whether `error` means that the disk or LMDB's map is full. */
 export function isFull(error: unknown): boolean {
   const { code } = (error ?? {}) as { code?: unknown };
   return code === undefined ? FULL_TEXTS.test(messageOf(error)) : FULL_CODES.includes(code);
 }
 
 /**
- * What went wrong when `bytes` of entries were to be written. LMDB reports a write that the disk took only in part as an
- * I/O error, and that is how most disks fill up; so on one, the room that is left is asked for.
+ * Classifies a failure to write `bytes` of entries. LMDB reports a partial write as an I/O error, and that is how a
+ * full disk usually shows. So an I/O error prompts a check of the free space.
  */
 export function commitFailure(dir: string, cause: unknown, bytes: number): HearsayError {
   const code = (cause as { code?: unknown } | undefined)?.code;
@@ -35,7 +38,10 @@ export function commitFailure(dir: string, cause: unknown, bytes: number): Hears
   return DAMAGES.has(code) ? new HearsayError('StorageFailed', message, { dir }, cause) : storageFailed(dir, cause);
 }
 
-/** A transaction rewrites pages beside those of its entries: with less than this to spare, it may not have fitted. */
+/**
+ * A transaction also rewrites pages other than those of its entries. With less free space than this margin, it may not
+ * have fitted.
+ */
 const SHORT_WRITE_BYTES = 256 * 1024;
 
 function freeBytesOf(dir: string): number {
@@ -43,48 +49,51 @@ function freeBytesOf(dir: string): number {
     const { bavail, bsize } = statfsSync(dir);
     return bavail * bsize;
   } catch {
-    // The disk does not even answer: then it is not its room that was missing.
+    // If the disk does not respond at all, lack of space is not the cause.
     return Infinity;
   }
 }
 
 export function storageFull(dir: string, cause: unknown, facts: Readonly<Record<string, unknown>> = {}): HearsayError {
   const text =
-    `There is no room for more in the store in ${dir}. What was committed before is kept. ` +
-    'Free space on its disk or raise its limit, then open the store again.';
+    `The store in ${dir} is out of space. Earlier commits are kept. ` +
+    'Free up disk space or raise the size limit, then reopen the store.';
   return new HearsayError('StorageFull', text, { dir, ...facts }, cause);
 }
 
 export function storageRemoved(dir: string): HearsayError {
   const text =
-    `Somebody has removed the files of the store in ${dir}, and with them all that was in it. Nothing more is written. What this process can still ` +
-    'read, "hearsay export" saves while it runs; then start it again: it begins anew, and fetches from other members what they have.';
+    `The files of the store in ${dir} were deleted, with all their data. Writes are disabled. While this process runs, ` +
+    '"hearsay export" can save what it can still read. Then restart it: it starts empty and fetches the data from other members.';
   return new HearsayError('StorageCleared', text, { dir });
 }
 
 export function storageFailed(dir: string, cause: unknown): HearsayError {
   const text =
-    `The store in ${dir} failed (${messageOf(cause)}). What was committed before is kept, the rest was dropped. ` +
-    'Look at the disk, then open the store again.';
+    `The store in ${dir} failed (${messageOf(cause)}). Earlier commits are kept, and pending writes were dropped. ` +
+    'Check the disk, then reopen the store.';
   return new HearsayError('StorageFailed', text, { dir }, cause);
 }
 
-/** LMDB's codes for what a disk has done to its pages: one is not there, is of the wrong kind, or leads ever deeper. */
+/** LMDB's codes for corruption: a page is missing, a page has the wrong type, or the tree is too deep. */
 const DAMAGES: ReadonlySet<unknown> = new Set([-30_797, -30_796, -30_787]);
-/** Of the others those that have a remedy of their own. */
+/** Other LMDB codes that need their own advice. */
 const READERS_FULL = -30_790;
 const OTHER_VERSION = -30_794;
 
 const codeOf = (cause: unknown): unknown => (cause as { code?: unknown } | undefined)?.code;
 
-/** Throws on, as what it is: damage of a page (`PageDamaged`), too many readers (`Overloaded`), or what LMDB says. */
+/**
+ * Converts a read error to `PageDamaged` (a corrupt page) or `Overloaded` (too many readers). Returns other errors
+ * unchanged.
+ */
 export function readFailure(dir: string, cause: unknown): unknown {
   const code = codeOf(cause);
   if (DAMAGES.has(code)) return corruptPageError(dir, cause);
   return code === READERS_FULL ? tooManyReaders(dir, cause) : cause;
 }
 
-/** `facts`: which keys of the storage, `start` and `end`, where that is known. */
+/** `facts` holds the unreadable range of storage keys (`start`, `end`), if known. */
 export function corruptPageError(
   dir: string,
   cause?: unknown,
@@ -92,17 +101,17 @@ export function corruptPageError(
 ): HearsayError {
   const why = cause === undefined ? '' : ` (${messageOf(cause)})`;
   const text =
-    `The disk has damaged pages of the file of the store in ${dir}${why}: some records cannot be read. Look at the disk, stop the node, and ` +
-    'let "hearsay compact --salvage" make a new file of all that can be; members then send the rest.';
+    `The data file of the store in ${dir} has corrupt pages${why}, so some records cannot be read. Check the disk, stop the node, and ` +
+    'run "hearsay compact --salvage" to copy the readable records to a new file. Other members then resend the rest.';
   return new HearsayError('PageDamaged', text, { dir, ...facts }, cause);
 }
 
-/** What went wrong as LMDB opened a store, or wrote to it. */
+/** Classifies an error from opening or writing LMDB. */
 export function lmdbFailure(dir: string, cause: unknown): unknown {
   const failure = readFailure(dir, cause);
   if (failure !== cause) return failure;
   if (codeOf(cause) === OTHER_VERSION) {
-    const text = `The store in ${dir} is in use by a program with another version of LMDB: end that first.`;
+    const text = `The store in ${dir} is in use by a program with a different LMDB version. Stop that program first.`;
     return new HearsayError('StorageLocked', text, { dir }, cause);
   }
   if (codeOf(cause) === 'EACCES' || codeOf(cause) === constants.errno.EACCES) return notOurs(dir, cause);
@@ -111,41 +120,41 @@ export function lmdbFailure(dir: string, cause: unknown): unknown {
 
 function notOurs(dir: string, cause: unknown): HearsayError {
   const text =
-    `Some files of the store in ${dir} belong to another user, and this one may not write them. Nothing was changed: give them to whoever runs ` +
-    'the node (chown -R), or start it as their owner.';
+    `Some files of the store in ${dir} belong to another user and are not writable. Nothing was changed. Give them to the user that runs ` +
+    'the node (chown -R), or start the node as their owner.';
   return new HearsayError('DirectoryNotWritable', text, { dir }, cause);
 }
 
 function tooManyReaders(dir: string, cause: unknown): HearsayError {
-  const text = `Too many programs read the store in ${dir} at once: end some, and try again.`;
+  const text = `Too many programs are reading the store in ${dir}. Stop some of them and retry.`;
   return new HearsayError('Overloaded', text, { dir }, cause);
 }
 
-/** Somebody writes the store, and cannot know that it is being read. */
+/** A node is writing the store, and this reader cannot register in LMDB's reader table. */
 export function readerUnseen(dir: string): HearsayError {
   const text =
-    `A node writes the store in ${dir}, and this user may read it, but not write lock.mdb there, by which the node would know of that. ` +
-    'Read it as the user of the node, or ask the node (on the command line with --url).';
+    `A node is writing the store in ${dir}, and this user cannot register as a reader because lock.mdb is not writable. ` +
+    'Read the store as the user that runs the node, or query the node (--url on the command line).';
   return new HearsayError('ReaderUnseen', text, { dir });
 }
 
 export function unreadable(dir: string, cause: unknown): HearsayError {
-  const text = `${dir} is for its owner alone: read it as the user of the node, or ask the node (on the command line with --url).`;
+  const text = `Only the owner of ${dir} may read it. Read it as the user that runs the node, or query the node (--url on the command line).`;
   return new HearsayError('FileUnreadable', text, { file: dir }, cause);
 }
 
-/** A frame of the log was on the disk, and is not what was written any more. */
+/** A synced frame of the write-ahead log is missing or fails its checksum. */
 export function corruptLogError(dir: string): HearsayError {
   const text =
-    `The disk has damaged the log of the store in ${dir}: some of what was written last cannot be read. Look at the disk, and let ` +
-    '"hearsay compact --salvage" keep all that can be; members then send the rest.';
+    `The write-ahead log of the store in ${dir} is corrupt, so some recent writes cannot be read. Check the disk, then run ` +
+    '"hearsay compact --salvage" to keep the readable data. Other members then resend the rest.';
   return new HearsayError('PageDamaged', text, { dir });
 }
 
-/** The tree lacks what was in it. */
+/** LMDB's checkpoint position refers to a write-ahead log whose files are gone. */
 export function logMissing(dir: string): HearsayError {
   const text =
-    `The log of the store in ${dir} is missing: what was written last is in it, log.0 and log.1. Nothing was changed. If it is a copy, copy the ` +
-    'whole directory; else restore a backup, or move the directory away and let this node fetch its data from the others.';
+    `The write-ahead log (log.0 and log.1) of the store in ${dir} is missing. It holds the latest writes. Nothing was changed. If this is a copy, copy the ` +
+    'whole directory. Otherwise restore a backup, or move the directory away and let this node fetch its data from its peers.';
   return new HearsayError('StorageTorn', text, { dir });
 }

@@ -1,17 +1,18 @@
 /**
- * Frames of a log in IndexedDB: connections that may end at any time, transactions, and what goes wrong with them.
+ * Stores the frames of a log in IndexedDB. It handles connections, which may close at any time, transactions and their
+ * errors.
  *
- * A frame is a value under its number. A large one is in pieces, the last of which is there, and those before it between that number
- * and the one before: frame 7 in three is at 6⅓, 6⅔ and 7.
+ * A frame is stored under its number. A large frame is split into pieces with fractional keys, and its last piece has
+ * the frame's number. For example, frame 7 in three pieces is at 6⅓, 6⅔ and 7.
  *
- * Browsers freeze pages in the background. One that is frozen never ends its transactions, and the tabs that are not would wait for them. So
- * they are given up before, and done again when the page goes on.
+ * Browsers freeze background pages. A frozen page never finishes its transactions, which would block the other tabs. So
+ * transactions are aborted before a freeze and retried when the page resumes.
  *
- * Browsers remove the data of a site, too, also under an open page, and the next to open the store finds a new one. Each has a *birth* of its
- * own, so that nobody takes one for the other.
+ * Browsers may also delete a site's data while a page is open, and the next open then creates a new store. Each store
+ * has a random id, its *birth*, so that a new store is never mistaken for the old one.
  *
- * Always true: one opener at a time writes. Whoever opens the store takes it over, and each transaction looks whether it still
- * has it, so two tabs can never write one log.
+ * Invariant: a store has one writer at a time. Opening a store takes ownership of it, and every write transaction
+ * checks the ownership, so two tabs never write the same log.
  */
 import { concat } from '../../../crdts/bytes.ts';
 import { HearsayError } from '../../../crdts/error.ts';
@@ -20,46 +21,52 @@ import { messageOf } from '../refusals.ts';
 import type { Frame } from './rolling-log.ts';
 
 export interface DatabaseOptions {
-  /** Of the store; the database is called `hearsay: NAME`. */
+  /** The name of the store. The database is named `hearsay: NAME`. */
   readonly name: string;
   /** `strict`, the default, asks the browser to wait for the disk. */
   readonly durability?: Durability | undefined;
-  /** Of the store that is meant, where it was open before. Another one is not touched: `StorageCleared`. */
+  /**
+   * The id of the expected store, if it was open before. Finding a different store throws `StorageCleared` and leaves
+   * it unchanged.
+   */
   readonly birth?: Birth | undefined;
-  /** The store is gone, or another opener's: told when that is noticed while nobody reads or writes. */
+  /** Called if the store is found to be deleted or taken over outside of a read or write. */
   readonly lost?: ((error: HearsayError) => void) | undefined;
 }
 
-/** Random. null: of a store from before there were any. */
+/** The random id of a store. Null if the store was created by a version without ids. */
 export type Birth = string | null;
 
-/** Raised when an older version of this code could misread what this one writes. 2: groups of the dot index (crdts/dot-index.ts). */
+/**
+ * Raise it when older code could misread what newer code writes. Version 2 has grouped dot-index entries
+ * (crdts/dot-index.ts).
+ */
 const DATABASE_VERSION = 2;
 const FRAMES = 'frames';
-/** Who writes; and the birth, in the same table. */
+/** The key of the current writer, and the name of the object store that holds it and the birth id. */
 const OWNER = 'owner';
 const BIRTH = 'birth';
 
-/** Chromium makes a file of each value of more than 64 KiB, which takes twice as long, and the page's own time. */
+/** Chromium stores each value over 64 KiB in a separate file, which takes twice as long and uses the page's thread. */
 const PIECE_BYTES_MAX = 60_000;
 
-/** Values that are read at once: 15 MB at most. */
+/** Values per read, at most 15 MB. */
 const PIECES_A_READ = 256;
 
-/** The database: connections that may end at any time, transactions, and what goes wrong with them. */
+/** The IndexedDB database of one store. It reconnects when necessary. */
 export class Database {
   readonly #options: DatabaseOptions;
-  /** Of this opener; random, and known to nobody else. */
+  /** A random, private id for this instance. */
   readonly #owner = randomName();
   #isOwner = false;
-  /** undefined: not known yet. */
+  /** Undefined until it is known. */
   #birth: Birth | undefined;
   #connection: IDBDatabase | null = null;
   #hasConnected = false;
   #isClosed = false;
   readonly #transactions = new Set<IDBTransaction>();
   #freezeCount = 0;
-  /** Resolves when the page goes on; undefined: it is not frozen. */
+  /** Resolves when the page resumes. Undefined if the page is not frozen. */
   #resumed: Promise<void> | undefined;
   #resume = (): void => {};
 
@@ -73,7 +80,7 @@ export class Database {
     return this.#birth;
   }
 
-  /** From now on nobody else writes to it. */
+  /** Makes this instance the only writer. */
   takeOver(): Promise<void> {
     return this.again(async () => {
       const transaction = this.#begin(await this.#connected(), [OWNER], 'readwrite');
@@ -84,14 +91,14 @@ export class Database {
     });
   }
 
-  /** Throws `StorageCleared` where this is another store than before. */
+  /** Throws `StorageCleared` if the store has been replaced by a new one. */
   async #checkBirth(transaction: IDBTransaction): Promise<void> {
     const birth = ((await answered(transaction.objectStore(OWNER).get(BIRTH))) as Birth | undefined) ?? null;
     if (this.#birth === undefined) this.#birth = birth;
     if (this.#birth !== birth) throw cleared(this.#options.name);
   }
 
-  /** Calls `take` with each frame after number `last` that is there, the oldest first. All are of one moment. */
+  /** Calls `take` with each frame after number `last`, oldest first. All frames are read in one transaction. */
   async read(last: number, take: (number: number, bytes: Uint8Array) => void): Promise<void> {
     try {
       await this.#read(last, take);
@@ -123,12 +130,12 @@ export class Database {
     }
   }
 
-  /** Durable when it resolves. */
+  /** Resolves once the frames are durable. */
   async append(frames: readonly Frame[]): Promise<void> {
     try {
       await this.again(() => this.#append(frames));
     } catch (error) {
-      // Browsers close connections behind one's back: in the background, or when the storage's own process has ended.
+      // Browsers close connections without warning, in background pages or when their storage process exits.
       if (error instanceof HearsayError || isFull(error) || this.#isClosed) throw error;
       this.#disconnect();
       await this.again(() => this.#append(frames));
@@ -150,7 +157,7 @@ export class Database {
     for (const { number, bytes } of frames) {
       const count = Math.ceil(bytes.length / PIECE_BYTES_MAX);
       for (let i = 0; i < count; i++) {
-        // The buffer alone: of a view, all that lies behind it would be copied.
+        // Store an exact copy. Storing a view would copy its whole underlying buffer.
         const { buffer } = bytes.slice(i * PIECE_BYTES_MAX, (i + 1) * PIECE_BYTES_MAX);
         store.put(buffer, number - 1 + (i + 1) / count);
       }
@@ -164,9 +171,9 @@ export class Database {
     }
   }
 
-  // ---------------------------------------------------------------- a page that may be frozen
+  // ---------------------------------------------------------------- frozen pages
 
-  /** Does `work`, and once more where the page was frozen meanwhile. */
+  /** Runs `work`, and retries if it fails after the page was frozen. */
   async again<Result>(work: () => Promise<Result>): Promise<Result> {
     for (;;) {
       const count = this.#freezeCount;
@@ -190,7 +197,7 @@ export class Database {
       try {
         transaction.abort();
       } catch {
-        // It is over, and that was not told yet.
+        // The transaction has ended, but its event has not fired yet.
       }
     }
   };
@@ -217,7 +224,7 @@ export class Database {
   // ---------------------------------------------------------------- connections
 
   async #connected(): Promise<IDBDatabase> {
-    // Between its last event and standing still a page does what was promised.
+    // Promise callbacks still run between the freeze event and the actual freeze.
     while (this.#resumed !== undefined) await this.#resumed;
     return this.#connection ?? this.#connect();
   }
@@ -238,7 +245,7 @@ export class Database {
       forget();
       void this.#look();
     };
-    // Somebody deletes the database, or a later version of this code wants to change it: it must not wait for us.
+    // The database is being deleted or upgraded, and this connection must not block that.
     connection.onversionchange = ({ newVersion }) => {
       connection.close();
       forget();
@@ -249,13 +256,13 @@ export class Database {
     return connection;
   }
 
-  /** The connection was ended from outside: perhaps with all that there was. */
+  /** Checks whether the data still exists after the connection was closed externally. */
   async #look(): Promise<void> {
     if (this.#isClosed) return;
     try {
       await (this.#isOwner ? this.append([]) : this.read(Number.MAX_SAFE_INTEGER, () => {}));
     } catch (error) {
-      // Of anything else the next who reads or writes hears.
+      // The next read or write reports any other error.
       if (error instanceof HearsayError && !this.#isClosed) this.#options.lost?.(error);
     }
   }
@@ -276,16 +283,16 @@ export class Database {
     if (error instanceof HearsayError && error.code !== 'Malformed') return error;
     const { name } = this.#options;
     if (isFull(error)) {
-      const text = `There is no room for more in the store ${name}: the browser's limit is reached. What was committed before is kept.`;
+      const text = `The store ${name} has reached the browser's storage quota. Earlier commits are kept.`;
       return new HearsayError('StorageFull', text, { name }, error);
     }
     if (isNamed(error, 'VersionError')) {
-      const text = `The store ${name} in this browser was opened by a newer version of this app: reload the page.`;
+      const text = `A newer version of this app has opened the store ${name}. Reload the page.`;
       return new HearsayError('FormatTooNew', text, { name }, error);
     }
     // Browsers disagree on the error: SecurityError, InvalidStateError, UnknownError, or no `indexedDB` at all.
     if (!this.#hasConnected) return denied(name, 'IndexedDB', error);
-    const text = `The store ${name} in this browser failed (${messageOf(error)}). What was committed before is kept, the rest was dropped.`;
+    const text = `The browser store ${name} failed (${messageOf(error)}). Earlier commits are kept, and pending writes were dropped.`;
     return new HearsayError('StorageFailed', text, { name }, error);
   }
 }
@@ -295,14 +302,14 @@ const randomName = (): string => crypto.getRandomValues(new Uint32Array(4)).join
 const isNamed = (error: unknown, name: string): boolean => (error as { name?: unknown } | null)?.name === name;
 const isFull = (error: unknown): boolean => isNamed(error, 'QuotaExceededError');
 
-/** `feature`: what the browser refuses to this page, or does not have. */
+/** `feature` names the browser API that is blocked or missing. */
 export function denied(name: string, feature: string, cause: unknown): HearsayError {
   const text = `Cannot open the store ${name}: ${feature} is not available to this page (${messageOf(cause)}). Allow cookies and site data for this site, add allow-same-origin to a sandboxed frame, or open the store with storage: 'memory'.`;
   return new HearsayError('StorageFailed', text, { name, denied: feature }, cause);
 }
 
 function cleared(name: string): HearsayError {
-  const text = `The browser has removed the data of the store ${name}: its user has cleared it, or room was short. Open it again to begin anew.`;
+  const text = `The store ${name} was cleared by the user, or evicted by the browser to free space. Reopen it to start empty.`;
   return new HearsayError('StorageCleared', text, { name });
 }
 
@@ -310,7 +317,7 @@ export const isCleared = (error: unknown): error is HearsayError =>
   error instanceof HearsayError && error.code === 'StorageCleared';
 
 function takenOver(name: string): HearsayError {
-  const text = `The store ${name} was opened elsewhere in this browser, and is written there from now on.`;
+  const text = `The store ${name} was opened elsewhere in this browser and cannot be written here.`;
   return new HearsayError('StorageLocked', text, { name });
 }
 
@@ -324,6 +331,6 @@ function answered<Result>(request: IDBRequest<Result>): Promise<Result> {
 function completed(transaction: IDBTransaction): Promise<void> {
   return new Promise((resolve, reject) => {
     transaction.oncomplete = () => resolve();
-    transaction.onabort = () => reject(transaction.error ?? new Error('the transaction was given up'));
+    transaction.onabort = () => reject(transaction.error ?? new Error('the transaction was aborted'));
   });
 }

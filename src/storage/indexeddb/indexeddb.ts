@@ -1,15 +1,16 @@
 /**
- * A store in a browser, kept in IndexedDB. Reads have to be synchronous, and IndexedDB has none: so everything is in memory, and
- * each commit is written as one frame of a log (rolling-log.ts), which is read again when the store is opened. A row for each
- * record would cost ten times as much.
+ * Browser storage on IndexedDB. Reads must be synchronous and IndexedDB's are not, so all data is held in memory. Each
+ * commit is written as one frame of a log (rolling-log.ts), which is replayed when the store opens. One row per record
+ * would cost ten times as much.
  *
- *     put, delete ──▶ memory, and what was there before
- *     commit ──▶ a frame ──▶ queue ──▶ one transaction for all that wait ──complete──▶ durable
- *                                          │ the connection was closed behind our back: opened again, and repeated once
- *                                          │ no room, the data is gone, somebody else has the store: it has failed, and
- *                                          ▼ memory is as it was after the last durable commit
+ *     put, delete ──▶ memory, with the previous values kept for rollback
+ *     commit ──▶ a frame ──▶ queue ──▶ one transaction for all queued frames ──complete──▶ durable
+ *                                          │ the connection was closed: reconnect and retry once
+ *                                          │ out of space, data deleted or store taken over: the storage fails, and
+ *                                          ▼ memory is rolled back to the last durable commit
  *
- * Always true: what was written before by whoever had the store is here, and nobody else writes to it (indexeddb-frames.ts).
+ * Invariant: the storage contains everything that its previous owner wrote, and it is the only writer
+ * (indexeddb-frames.ts).
  */
 import { HearsayError } from '../../../crdts/error.ts';
 import { MemoryStore } from '../../../crdts/memory.ts';
@@ -20,13 +21,13 @@ import { MemorySnapshot } from '../memory.ts';
 import { type Frame, type Marks, RollingLog } from './rolling-log.ts';
 
 export interface IndexedDbOptions extends Omit<DatabaseOptions, 'lost'> {
-  /** Told of each frame, once it is durable, before whoever has committed it is. */
+  /** Called with frames once they are durable, before their commits resolve. */
   readonly written?: ((frames: readonly Frame[]) => void) | undefined;
 }
 
-/** What is written and not durable yet. */
+/** Writes that are not durable yet. */
 interface Batch {
-  /** What each key had before. */
+  /** The previous value of each key. */
   readonly before: Map<Key, Uint8Array | undefined>;
   bytes: number;
 }
@@ -37,7 +38,10 @@ interface Closed extends Batch {
   readonly reject: (error: HearsayError) => void;
 }
 
-/** Opens the store of this name, and makes it when there is none. Throws `StorageFailed`, `StorageFull`, `StorageCleared`. */
+/**
+ * Opens the named store, creating it if necessary. Throws `StorageFailed`, `StorageFull`, `StorageCleared` or
+ * `FormatTooNew`.
+ */
 export async function openIndexedDb(options: IndexedDbOptions): Promise<IndexedDbStorage> {
   let lost = (_: HearsayError): void => {};
   const corruption = new Promise<HearsayError>((resolve) => (lost = resolve));
@@ -59,14 +63,14 @@ export async function openIndexedDb(options: IndexedDbOptions): Promise<IndexedD
 export class IndexedDbStorage implements Storage {
   readonly kind = 'indexeddb';
   readonly damage: Promise<HearsayError>;
-  /** Called before each commit, to set marks that go with it. */
+  /** Called before each commit, to set marks that are stored with it. */
   committing: (marks: Marks) => void = () => {};
   readonly #database: Database;
   readonly #memory: MemoryStore;
   readonly #log: RollingLog;
   readonly #written: IndexedDbOptions['written'];
   #open: Batch = newBatch();
-  /** Closed batches, the oldest first: those that are being written, and those that wait. */
+  /** Closed batches that are being written or are queued, oldest first. */
   #closed: Closed[] = [];
   #isWriting = false;
   #last: Promise<void> = Promise.resolve();
@@ -127,12 +131,12 @@ export class IndexedDbStorage implements Storage {
     return this.#database.birth;
   }
 
-  /** The number of the last frame that was made. */
+  /** The number of the last frame created. */
   get last(): number {
     return this.#log.next - 1;
   }
 
-  /** Marks that are kept with the store and are no part of it: they become durable with the next commit. */
+  /** Metadata stored beside the data. Changes become durable with the next commit. */
   get marks(): Marks {
     return this.#log.marks;
   }
@@ -149,17 +153,17 @@ export class IndexedDbStorage implements Storage {
     this.#open = newBatch();
     const frame = this.#log.append(batch.before, this.#memory);
     this.#last = new Promise<void>((resolve, reject) => this.#closed.push({ ...batch, frame, resolve, reject }));
-    // Whoever committed hears of a failure; who asks later hears it from `#refuseWrites`.
+    // The caller of `commit` sees a failure through this promise, and later callers through `#refuseWrites`.
     this.#last.catch(() => {});
     void this.#write();
     return this.#last;
   }
 
-  /** Writes all that waits, again and again, in one transaction each time. */
+  /** Drains the queue. Each transaction writes all frames that are queued when it starts. */
   async #write(): Promise<void> {
     if (this.#isWriting) return;
     this.#isWriting = true;
-    // What is committed in the same turn goes with it.
+    // Let other commits from the same synchronous run join this transaction.
     await Promise.resolve();
     while (this.#closed.length > 0) {
       const batches = [...this.#closed];
@@ -184,7 +188,7 @@ export class IndexedDbStorage implements Storage {
     for (const { reject } of lost) reject(this.#failure as HearsayError);
   }
 
-  /** What was committed before may still become durable. */
+  /** Batches that were already committed may still become durable. */
   abandon(error: HearsayError): void {
     this.#failure ??= error;
     this.#takeBack(this.#open);
@@ -200,7 +204,7 @@ export class IndexedDbStorage implements Storage {
 
   snapshot(): Snapshot {
     this.#refuseClosed();
-    // The oldest batch that wrote a key knows what was durable.
+    // The oldest batch that wrote a key holds its durable value.
     const before = new Map([this.#open, ...this.#closed.toReversed()].flatMap((batch) => [...batch.before]));
     const snapshot = new MemorySnapshot(this.#memory.range('', '\u0100'), before, (closed) =>
       this.#snapshots.delete(closed),
@@ -230,7 +234,7 @@ export class IndexedDbStorage implements Storage {
 
   #refuseClosed(): void {
     if (this.#closing === undefined) return;
-    throw new HearsayError('StorageClosed', 'This store is closed: open it again.');
+    throw new HearsayError('StorageClosed', 'This store is closed. Open it again.');
   }
 }
 

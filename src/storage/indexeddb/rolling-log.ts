@@ -1,17 +1,18 @@
 /**
- * A log of commits that has a whole store in it, and stays below four times its size: how a store that lives in memory is
- * kept where there is no tree on a disk, as in a browser. Pure: where frames are put is `indexeddb.ts`' business.
+ * A self-compacting log of commits. It persists an in-memory store where there is no LMDB, as in a browser, and stays
+ * below four times the size of the store. This module does no I/O. indexeddb.ts stores the frames.
  *
- * Each commit is one frame. It has what was changed, and, while the log is more than twice the store, also the next entries
- * of a *pass* over everything there is, in the order of keys. When a pass has come to the end, all that is older than its
- * beginning is not needed any more:
+ * Each commit is one frame that holds the changed entries. Once the log is more than twice the size of the store, a
+ * compaction *pass* starts, and each frame also copies the next few entries in key order. When the pass ends, the
+ * frames before its start are obsolete:
  *
- *     frames   1  2  3  4  5  6  7         4 begins a pass: it has some changes, and the entries from the first key on
- *                       ╰── a … k … z      7 ends it: with 4–7 every entry is there, and 1–3 can go
+ *     frames   1  2  3  4  5  6  7         4 starts a pass: it holds its changes and the entries from the first key on
+ *                       ╰── a … k … z      7 ends the pass: 4–7 hold every entry, so 1–3 can be deleted
  *
- * A frame says which is the oldest that is needed with it, and where its pass stands; so a log goes on where it was left.
+ * Each frame records the oldest frame still needed and the position of the pass, so a reopened log resumes where it
+ * stopped.
  *
- * Always true: the frames from `from` to the last, read in order, make the store as it was when the last one was made.
+ * Invariant: replaying the frames from `from` to the last one gives the state of the store at the last commit.
  */
 import { Reader, refuseUnless, Writer } from '../../../crdts/bytes.ts';
 import type { Key, OrderedStore } from '../../../crdts/store.ts';
@@ -19,20 +20,20 @@ import type { Key, OrderedStore } from '../../../crdts/store.ts';
 export interface Frame {
   readonly number: number;
   readonly bytes: Uint8Array;
-  /** The oldest frame that is still needed; those before it may be deleted together with writing this one. */
+  /** The oldest frame still needed. Earlier frames may be deleted in the transaction that writes this one. */
   readonly from: number;
 }
 
 const VERSION = 1;
 
-/** Below it the log is not made smaller: a few frames are read at once anyway. */
+/** Smaller logs are not compacted, because they load quickly anyway. */
 const LOG_BYTES_MIN = 256 * 1024;
-/** How much larger than the store the log may be before a pass begins. */
+/** A pass starts when the log exceeds the size of the store by this factor. */
 const LOG_RATIO = 2;
-/** Bytes of a pass for each byte of changes: less lets the log grow further until the pass has ended. */
+/** Bytes that a pass copies per byte of changes. A lower ratio lets the log grow more before the pass ends. */
 const PASS_RATIO = 2;
 
-/** Numbers by name, few and small: each frame has all of them. */
+/** Named numbers stored with the log. Keep them few and small, because every frame contains all of them. */
 export class Marks {
   readonly #marks = new Map<string, number>();
   isChanged = false;
@@ -41,7 +42,7 @@ export class Marks {
     return this.#marks.get(name);
   }
 
-  /** undefined: it is no longer needed. */
+  /** Undefined deletes the mark. */
   set(name: string, value: number | undefined): void {
     if (value === undefined) this.#marks.delete(name);
     else this.#marks.set(name, value);
@@ -69,18 +70,18 @@ export class Marks {
 
 export class RollingLog {
   readonly marks = new Marks();
-  /** Of each frame from `#from` on. */
+  /** The size of each frame, starting at `#from`. */
   readonly #sizes: number[] = [];
   #from = 1;
   #logBytes = 0;
-  /** Of all entries: keys and values. */
+  /** The total size of all keys and values. */
   #storeBytes = 0;
-  /** Where the pass stands: the number of its first frame, and the next key. null: none is under way. */
+  /** The current pass, if any: the number of its first frame and the next key to copy. */
   #pass: { readonly since: number; readonly next: Key } | null = null;
-  /** What the last frame that was loaded says is the oldest one needed. */
+  /** The oldest frame needed, according to the last frame loaded. */
   #needed = 0;
 
-  /** There is something to write, also where the store has not changed. */
+  /** Whether a frame must be written even if no entry has changed. */
   get hasNews(): boolean {
     return this.marks.isChanged;
   }
@@ -90,8 +91,8 @@ export class RollingLog {
   }
 
   /**
-   * The frame for a commit. `changes`: the keys that were written since the last one, with the value that each had before it;
-   * `store` has the new ones.
+   * Builds the frame for a commit. `changes` maps each key written since the last commit to its previous value. `store`
+   * holds the new values.
    */
   append(changes: ReadonlyMap<Key, Uint8Array | undefined>, store: OrderedStore): Frame {
     const number = this.next;
@@ -127,7 +128,7 @@ export class RollingLog {
       }
       write(entries, key, value);
     }
-    // Every entry stands in this frame, or in one since the pass began.
+    // Every entry is in a frame written since the pass started.
     this.#forgetBefore(since);
     this.#pass = null;
   }
@@ -138,8 +139,8 @@ export class RollingLog {
   }
 
   /**
-   * Puts the next frame of a log that was written before into a store that was empty: each there is, the oldest first, and then
-   * `loaded`. Throws `Malformed` where one is missing or is not what was written.
+   * Replays one frame into `store`. Start with an empty store, call this for every frame, oldest first, and then call
+   * `loaded`. Throws `Malformed` if a frame is missing or corrupt.
    */
   load(number: number, bytes: Uint8Array, store: OrderedStore): void {
     if (this.#sizes.length === 0) this.#from = number;
@@ -157,14 +158,14 @@ export class RollingLog {
   #read(reader: Reader, store: OrderedStore): void {
     const key = reader.byteStringBlob();
     const length = reader.varint();
-    // A copy: a view would keep all of the frame in memory.
+    // Copy the value, because a view would keep the whole frame in memory.
     const value = length === 0 ? undefined : copyOf(reader.bytes(length - 1));
     this.#storeBytes += sizeOf(key, value) - sizeOf(key, store.get(key));
     if (value === undefined) store.delete(key);
     else store.put(key, value);
   }
 
-  /** All frames were read that there are: those to come go on behind them, whoever writes them. */
+  /** Call after the last frame is loaded. New frames, from any writer, continue after it. */
   loaded(): void {
     refuseUnless(this.#needed === 0 || this.#needed >= this.#from, `frame ${this.#needed} of the log is missing`);
     this.#forgetBefore(this.#needed);
@@ -183,7 +184,7 @@ const PAST_ALL_KEYS: Key = '\u0100';
 const sizeOf = (key: Key, value: Uint8Array | undefined): number =>
   value === undefined ? 0 : key.length + value.length;
 
-/** A key, and the length of its value plus one; 0 of one that was deleted. */
+/** Writes the key, the value's length plus one (0 for a deletion), and the value. */
 function write(writer: Writer, key: Key, value: Uint8Array | undefined): void {
   writer.byteStringBlob(key);
   writer.varint(value === undefined ? 0 : value.length + 1);
@@ -192,7 +193,7 @@ function write(writer: Writer, key: Key, value: Uint8Array | undefined): void {
 
 const copies = new Writer();
 
-/** Small ones share a buffer. One for each would take a sixth of the time in which a large store is read. */
+/** Small copies share a buffer. One buffer each would take a sixth of the time to load a large store. */
 const copyOf = (bytes: Uint8Array): Uint8Array => {
   copies.reset().bytes(bytes);
   return copies.finish();

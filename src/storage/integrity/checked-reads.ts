@@ -1,36 +1,37 @@
 /**
- * Reads of a file that is still being looked through: before LMDB follows the pages that lead to a key, they are looked at. ⚑ damage-first
+ * Allows reads while the full check of a file is still running. ⚑ damage-first: the pages on the path to a key are
+ * checked before LMDB follows them.
  *
- *     root ─▶ branch ─▶ leaf      each page once, at some 10 µs; a leaf is good for all keys that lie between its borders
+ *     root ─▶ branch ─▶ leaf      each page is checked once, in about 10 µs; a leaf covers all keys within its bounds
  *
- * Nobody may write meanwhile.
+ * The file must not be written meanwhile.
  */
 import { firstIndex } from '../../../crdts/search.ts';
 import type { Key } from '../../../crdts/store.ts';
 import { isKnownHere, LmdbFile } from './lmdb-file.ts';
 import { type Step, Walk } from './soundness.ts';
 
-/** Keys from `start` on and before `end`. */
+/** A key range, from `start` (inclusive) to `end` (exclusive). */
 export interface Keys {
   readonly start: Key;
   readonly end: Key;
 }
 
-/** LMDB's trees have fewer levels. Of a damaged file the pages may lead in a circle. */
+/** Deeper than any valid LMDB tree. Pages of a corrupt file may form a cycle. */
 const LEVELS_MAX = 32;
-/** Behind every key. */
+/** Sorts after every key. */
 const KEYS_END: Key = '\u0100';
 
 export class LookingAhead {
   readonly #file: LmdbFile;
   readonly #walk: Walk | undefined;
   readonly #root: Step | undefined;
-  /** What is below each page that is good; nothing: it is a leaf. */
+  /** The children of each checked page. Empty for a leaf. */
   readonly #below = new Map<number, readonly Step[]>();
-  /** Whether LMDB may not even open it. */
+  /** True if the file is too corrupt for LMDB to open. */
   readonly isDamaged: boolean;
 
-  /** Throws the file system's errors. To be closed. */
+  /** Throws file system errors. The caller must call `close`. */
   constructor(path: string, database: string) {
     this.#file = new LmdbFile(path);
     const [meta, earlier] = this.#file.metas();
@@ -42,8 +43,8 @@ export class LookingAhead {
   }
 
   /**
-   * The keys around `key` that LMDB may read in order; null: the disk has damaged what leads there. `isBefore`: those before `key`, and not
-   * `key` itself. At a border a cursor turns to the next leaf to see what is there.
+   * Returns the range around `key` that LMDB can safely scan, or null if a page is corrupt. With `isBefore`, it is the
+   * range just before `key`. The neighbouring leaves are checked too, because a cursor reads them at the bounds.
    */
   around(key: Key, isBefore = false): Keys | null {
     const leaf = this.leaf(key, isBefore);
@@ -51,7 +52,7 @@ export class LookingAhead {
     return leaf.start !== '' && this.leaf(leaf.start, true) === null ? null : leaf;
   }
 
-  /** The same where nothing but a single key is read. */
+  /** Like `around`, but for a single lookup, so it does not check the neighbouring leaves. */
   leaf(key: Key, isBefore = false): Keys | null {
     let step = this.#root;
     if (step === undefined) return { start: '', end: KEYS_END };

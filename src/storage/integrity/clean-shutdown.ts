@@ -1,8 +1,8 @@
 /**
- * Whether a data file is as the last writer of the store has left it: he found it good, or made it, and no program has written it since. What is left to
- * fear then is the disk itself, and that can be looked for once the store is open.
+ * Records a clean shutdown. If the data file is unchanged since then, the last writer created or checked it, and no
+ * program has written it since. Only the disk can have corrupted it, so the check can run after the store has opened.
  *
- *     closed: 1835077 3551232 1797667123456789012      the file's number, its bytes, and when it was changed last
+ *     closed: 1835077 3551232 1797667123456789012      the data file's inode, size and ctime in nanoseconds
  */
 import { type BigIntStats, readFileSync, statSync } from 'node:fs';
 import { rm, stat, writeFile } from 'node:fs/promises';
@@ -10,10 +10,10 @@ import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 
 const NOTE_FILE = 'closed';
-/** The clock of a file system stands still for up to 10 ms. */
+/** File system timestamps may take up to 10 ms to advance. */
 const TRIES_MAX = 20;
 
-/** Without a note the next start looks through the file first: what fails here costs no more than that. */
+/** Writes the marker file. Errors are ignored: without the marker, the next start simply checks the file first. */
 export async function noteLeft(dir: string, dataPath: string): Promise<void> {
   if (isAsLeft(dir, dataPath)) return;
   const note = join(dir, NOTE_FILE);
@@ -21,7 +21,7 @@ export async function noteLeft(dir: string, dataPath: string): Promise<void> {
     const left = await stat(dataPath, { bigint: true });
     for (let tries = 0; tries < TRIES_MAX; tries++) {
       await writeFile(note, textOf(left), { mode: 0o664 });
-      // A change from now on has to get another time than the last one.
+      // Any later change must get a different ctime from the recorded one.
       if ((await stat(note, { bigint: true })).ctimeNs > left.ctimeNs) return;
       await pause(1);
     }
@@ -31,7 +31,7 @@ export async function noteLeft(dir: string, dataPath: string): Promise<void> {
 
 export const forgetLeft = (dir: string): Promise<void> => rm(join(dir, NOTE_FILE), { force: true }).catch(() => {});
 
-/** False also of a file with more bytes than `bytesMax`. */
+/** Whether the file is unchanged since a clean shutdown. Always false if it is larger than `bytesMax`. */
 export function isAsLeft(dir: string, dataPath: string, bytesMax = Infinity): boolean {
   try {
     const found = statSync(dataPath, { bigint: true });

@@ -1,8 +1,9 @@
 /**
- * A store of which the disk has damaged some pages, to be read without LMDB: all that can be, and `PageDamaged` at each place where something
- * cannot. The facts of that error say from which key to which (`start`, `end`), so that one may read on behind it.
+ * Reads a store that has corrupt pages, without using LMDB. It returns all readable entries and throws `PageDamaged` at
+ * each unreadable key range. The error's facts give that range (`start`, `end`), so that the caller can resume after
+ * it.
  *
- * Nobody may write the file meanwhile.
+ * The file must not be written meanwhile.
  */
 import { storageClosed, storageReadOnly } from '../refusals.ts';
 import type { HearsayError } from '../../../crdts/error.ts';
@@ -22,7 +23,7 @@ import type { TreeSnapshot } from '../wal/tree.ts';
 export class CorruptStorage implements Storage {
   readonly kind = 'lmdb';
   readonly pendingBytes = 0;
-  /** Beside the database, what stands under a key of the file itself. */
+  /** The entries of the root database. */
   readonly beside: ReadonlyMap<Key, Uint8Array | null>;
   readonly #dir: string;
   readonly #file: LmdbFile;
@@ -30,12 +31,14 @@ export class CorruptStorage implements Storage {
   readonly #stretches: readonly Stretch[];
   #isClosed = false;
 
-  /** What is in the log and not in the file. */
+  /** Entries that are in the write-ahead log (WAL) but not in the data file. */
   readonly #newer: readonly Pending[];
-  /** Some of the log is lost: any record may be an older one, or missing. */
+  /** True if part of the WAL is lost. Any record may then be outdated or missing. */
   readonly isLogCorrupt: boolean;
 
-  /** `log`: its files, where nobody else reads them. Throws `PageDamaged` where nothing can be read. */
+  /**
+   * Pass the WAL files as `log`, unless the caller overlays them itself. Throws `PageDamaged` if nothing is readable.
+   */
   constructor(dir: string, path: string, database: string, log?: Pick<LogFiles, 'read'>) {
     this.#dir = dir;
     this.#file = new LmdbFile(path);
@@ -53,7 +56,7 @@ export class CorruptStorage implements Storage {
     this.isLogCorrupt = (logged?.lost ?? null) !== null;
   }
 
-  /** What the tree had of the log. */
+  /** Returns the checkpoint position. */
   note(): LogNote | null {
     const note = this.beside.get(LOG_KEY);
     return note === undefined || note === null ? null : decodeNote(note);
@@ -91,7 +94,7 @@ export class CorruptStorage implements Storage {
     }
   }
 
-  /** The first stretch that ends behind `start`. */
+  /** Returns the index of the first range that ends after `start`. */
   #firstBehind(start: Key): number {
     let [low, high] = [0, this.#stretches.length];
     while (low < high) {
@@ -147,7 +150,7 @@ export class CorruptStorage implements Storage {
   }
 }
 
-/** Where the last state cannot be read, what the one before it says: it is the same in all of them. */
+/** Returns the entries of the root database. If the latest version is unreadable, falls back to the previous one. */
 function besideOf(file: LmdbFile): ReturnType<LmdbFile['entries']> {
   for (const meta of file.metas())
     if (meta.mainRoot !== null && file.nodes(meta.mainRoot, meta) !== null) return file.entries(meta.mainRoot, meta);

@@ -1,27 +1,33 @@
 /**
- * LMDB's file as it is on the disk, read without LMDB.
+ * Parses LMDB's data file directly, without LMDB.
  *
- *     page 0, page 1   two meta pages; the one with the later transaction counts: page size, last page, the roots of two trees
- *     branch           child pages, each with the first key under it
- *     leaf             keys and values; a long value lies in pages of its own, a named database is a tree of its own
+ *     page 0, page 1   meta pages; the one with the later transaction is current: page size, last page, two tree roots
+ *     branch           child pages, each with its first key
+ *     leaf             keys and values; a long value has its own (overflow) pages, and a named database its own tree
  *
- * Known for 64-bit machines that begin with the low byte; of others' files nothing is said.
+ * Only the layout of 64-bit little-endian machines is supported. Files on other machines are not checked.
  */
 import { closeSync, fstatSync, openSync, readSync } from 'node:fs';
 import { endianness } from 'node:os';
 import type { Key } from '../../../crdts/store.ts';
 
 export const HEAD_BYTES = 24;
-/** Of every page but a meta page: its number, who wrote it, what it is, where its list of nodes ends, and where the nodes begin. */
+/**
+ * Offsets in the header of a non-meta page: page number, transaction, type, end of the node list and start of the
+ * nodes.
+ */
 export const HEAD = { number: 0, transaction: 8, kind: 18, listEnd: 20, nodesBegin: 22, pageCount: 20 } as const;
 export const PAGE = { branch: 1, leaf: 2, longValue: 4 } as const;
-/** Keys of the file itself, beside the database with its records: what the file is, and what it has of the log (log-frames.ts). */
+/** Keys in the root database: the file format, and the checkpoint position of the write-ahead log (log-frames.ts). */
 export const FORMAT_KEY = 'format';
 export const LOG_KEY = 'log';
-/** With those that no page of ours is: a meta page, and two of databases with several values for a key. */
+/**
+ * The mask of page types. It includes three that must not occur in our trees: meta pages, and two types for databases
+ * with duplicate keys.
+ */
 export const KINDS = 0x6f;
 
-/** Within a meta page. */
+/** Offsets in a meta page. */
 const META = {
   magic: 24,
   pageBytes: 48,
@@ -33,35 +39,35 @@ const META = {
 } as const;
 const MAGIC = 0xbeefc0de;
 
-/** Two halves of a number, what kind of node it is, and how long its key is. */
+/** A node header has two halves of a number (value size or child page), the node type and the key length. */
 export const NODE_HEAD_BYTES = 8;
 export const NODE = { kind: 4, keyBytes: 6, hasLongValue: 1, isTree: 2 } as const;
-/** Within what a leaf says of a named database. */
+/** The offset of the root page in the record that describes a named database. */
 const ROOT_AT = 40;
 const NO_PAGE = 0xffff_ffff_ffff_ffffn;
 
-/** Those that LMDB can have. */
+/** The page sizes that LMDB supports. */
 const PAGE_BYTES = [256, 512, 1_024, 2_048, 4_096, 8_192, 16_384, 32_768, 65_536];
 
-/** Whether files of this machine are known. */
+/** Whether this machine's file layout is supported. */
 export const isKnownHere = process.arch.includes('64') && endianness() === 'LE';
 const isLittle = true;
 
 export interface Meta {
   readonly pageBytes: number;
-  /** Of the free pages. */
+  /** The root of the free list. */
   readonly freeRoot: bigint | null;
   readonly mainRoot: bigint | null;
   readonly lastPage: bigint;
   readonly transaction: bigint;
 }
 
-/** What a page says of a key that leads to other pages. */
+/** A node that refers to other pages. */
 export interface PageNode {
-  /** Of a branch, the first of those under `child`; '' for the first child. */
+  /** In a branch, the first key under `child`, or '' for the first child. */
   readonly key: Key;
   readonly child: bigint | null;
-  /** The root of a named database; null also of one that is empty. */
+  /** The root of a named database. Null for other nodes and for an empty database. */
   readonly tree: bigint | null;
   readonly longValue: { readonly page: bigint; readonly pageCount: number } | null;
 }
@@ -69,7 +75,7 @@ export interface PageNode {
 export class LmdbFile {
   readonly #file: number;
 
-  /** Throws the file system's errors. To be closed. */
+  /** Throws file system errors. The caller must call `close`. */
   constructor(path: string) {
     this.#file = openSync(path, 'r');
   }
@@ -82,12 +88,15 @@ export class LmdbFile {
     return fstatSync(this.#file).size;
   }
 
-  /** The last state that was written; null: nothing is known of such a file. */
+  /** Returns the latest meta page, or null if the file is not recognised. */
   meta(): Meta | null {
     return this.metas()[0] ?? null;
   }
 
-  /** The last state, and the one before it: none of the pages of that are used again yet. Fewer: the disk has damaged a meta page. */
+  /**
+   * Returns the latest meta page and the previous one, whose pages have not been reused yet. Fewer than two means that
+   * a meta page is corrupt.
+   */
   metas(): Meta[] {
     if (!isKnownHere) return [];
     const first = this.#metaAt(0);
@@ -112,25 +121,31 @@ export class LmdbFile {
     };
   }
 
-  /** Reads `length` bytes at `at` to the beginning of `bytes`. False: so many are not there. */
+  /** Reads `length` bytes at offset `at` into the start of `bytes`. Returns false if the file is too short. */
   readInto(bytes: Uint8Array, at: number, length: number): boolean {
     return Number.isSafeInteger(at) && readSync(this.#file, bytes, 0, length, at) === length;
   }
 
-  /** The root of a named database; null: it is empty, or not there; undefined: the page that would say so makes no sense. */
+  /**
+   * Returns the root of a named database, null if it is empty or missing, or undefined if the page that lists it is
+   * corrupt.
+   */
   rootOf(database: string, meta: Meta): bigint | null | undefined {
     const main = meta.mainRoot === null ? [] : this.nodes(meta.mainRoot, meta);
     return main === null ? undefined : (main.find(({ key }) => key === `${database}\0`)?.tree ?? null);
   }
 
-  /** null: so many bytes are not there. */
+  /** Returns null if the file is too short. */
   #read(at: number, length: number): DataView | null {
     const bytes = Buffer.allocUnsafe(length);
     if (!this.readInto(bytes, at, length)) return null;
     return new DataView(bytes.buffer, bytes.byteOffset, length);
   }
 
-  /** The nodes of a branch, or those of a leaf that lead on; null: the page is not there, or makes no sense. */
+  /**
+   * Returns all nodes of a branch, or the nodes of a leaf that refer to other pages. Returns null if the page is
+   * missing or corrupt.
+   */
   nodes(page: bigint, { pageBytes }: Meta): PageNode[] | null {
     const view = this.#read(Number(page) * pageBytes, pageBytes);
     if (view === null || view.getBigUint64(HEAD.number, isLittle) !== page) return null;
@@ -145,7 +160,7 @@ export class LmdbFile {
     for (let at = HEAD_BYTES; at < HEAD_BYTES + listEnd; at += 2) {
       const node = HEAD_BYTES + view.getUint16(at, isLittle);
       if (node < HEAD_BYTES + nodesBegin || node + NODE_HEAD_BYTES > pageBytes) return null;
-      // Most are short values, and of a million of them nothing is made.
+      // Most nodes are short values. Skip them without allocating, as there may be millions.
       const leads =
         kind === PAGE.branch || (view.getUint16(node + NODE.kind, isLittle) & (NODE.hasLongValue | NODE.isTree)) !== 0;
       if (!isWithin(view, node, kind === PAGE.branch, pageBytes)) return null;
@@ -154,7 +169,7 @@ export class LmdbFile {
     return nodes;
   }
 
-  /** The keys and values of a leaf that `nodes` has found good, in order. A long value that is not there is null. */
+  /** Returns the entries of a leaf that `nodes` has validated, in order. A missing long value is null. */
   entries(page: bigint, meta: Meta): (readonly [Key, Uint8Array | null])[] {
     const view = this.#read(Number(page) * meta.pageBytes, meta.pageBytes) as DataView;
     const count = view.getUint16(HEAD.listEnd, isLittle) / 2;
@@ -168,13 +183,13 @@ export class LmdbFile {
     });
   }
 
-  /** The transaction that wrote the page; 0: it is another, or not there. */
+  /** Returns the transaction that wrote the page, or 0 if the page is missing or has the wrong number. */
   transactionOf(page: bigint, { pageBytes }: Meta): bigint {
     const view = this.#read(Number(page) * pageBytes, HEAD_BYTES);
     return view?.getBigUint64(HEAD.number, isLittle) === page ? view.getBigUint64(HEAD.transaction, isLittle) : 0n;
   }
 
-  /** The first and the last key of a leaf; null: it is none, or is empty. */
+  /** Returns the first and last key of a leaf, or null if the page is empty or not a leaf. */
   leafKeys(page: bigint, meta: Meta): { first: Key; last: Key } | null {
     const nodes = this.nodes(page, meta);
     if (nodes === null || nodes.some(({ child }) => child !== null)) return null;
@@ -188,7 +203,7 @@ export class LmdbFile {
     return this.longValuePages(page, meta) > 0;
   }
 
-  /** How many pages the long value has that begins at this one; 0: none does. */
+  /** Returns the page count of the long value that starts at this page, or 0 if none starts here. */
   longValuePages(page: bigint, { pageBytes }: Meta): number {
     const view = this.#read(Number(page) * pageBytes, HEAD_BYTES);
     const isIt =
@@ -211,7 +226,7 @@ function pageAt(view: DataView, at: number): bigint | null {
   return page === NO_PAGE ? null : page;
 }
 
-/** Whether key and value end where the page does, or before. */
+/** Whether the key and value end within the page. */
 function isWithin(view: DataView, at: number, isBranch: boolean, pageBytes: number): boolean {
   const value = at + NODE_HEAD_BYTES + view.getUint16(at + NODE.keyBytes, isLittle);
   if (isBranch) return value <= pageBytes;

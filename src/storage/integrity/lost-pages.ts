@@ -1,24 +1,24 @@
 /**
- * What a damaged page led to, found by looking through the whole file. A branch that the disk has spoilt costs nothing then: the leaves
- * below it are there, and each says itself which keys it has.
+ * Scans the whole file for the pages that a corrupt page referred to. A corrupt branch then loses no data, because its
+ * leaves still exist and each contains its own keys.
  *
- *     all pages − those that the trees lead to − those that are free     = the damaged ones, and what they alone led to
+ *     all pages − reachable pages − free pages = corrupt pages and the pages that only they referred to
  *
- * LMDB keeps that sum: in every state of the file each page is used once, or free. Where the list of free pages is damaged too, nothing is
- * taken: an old leaf looks as good as a new one.
+ * This holds because, in every state of the file, each page is either used once or free. If the free list is corrupt
+ * too, nothing is recovered, because a stale leaf cannot be told from a current one.
  */
 import type { Key } from '../../../crdts/store.ts';
 import type { LmdbFile, Meta } from './lmdb-file.ts';
 import { isTreeSound } from './soundness.ts';
 
-/** A leaf that nothing leads to. */
+/** An orphaned leaf: no readable page refers to it. */
 export interface LostLeaf {
   readonly page: bigint;
   readonly first: Key;
   readonly last: Key;
 }
 
-/** Pages that a tree leads to, or that are free. */
+/** The set of pages that are reachable or free. */
 export class KnownPages {
   readonly #isKnown: Uint8Array;
 
@@ -36,20 +36,20 @@ export class KnownPages {
 }
 
 export interface LostPages {
-  /** In the order of their keys. */
+  /** In key order. */
   readonly leaves: readonly LostLeaf[];
-  /** No page was found that makes no sense, beside those that were known to be damaged: there were no others. */
+  /** True if the scan found no further corrupt pages, so that `leaves` is complete. */
   readonly isAll: boolean;
 }
 
-/** `known`: all that the trees lead to, damaged ones too; is told of the free ones. */
+/** `known` must hold all reachable pages, including corrupt ones. This function adds the free pages to it. */
 export function lostPages(file: LmdbFile, meta: Meta, known: KnownPages): LostPages {
   if (!addFree(file, meta, known)) return { leaves: [], isAll: false };
   const leaves: LostLeaf[] = [];
   let isAll = true;
   for (let page = 2; page <= Number(meta.lastPage); page++) {
     if (known.has(page)) continue;
-    // What lies in a long value may look like anything.
+    // Skip long values, whose contents may look like any page.
     const pageCount = file.longValuePages(BigInt(page), meta);
     if (pageCount > 0) page += pageCount - 1;
     else if (file.nodes(BigInt(page), meta) === null) isAll = false;
@@ -61,10 +61,10 @@ export function lostPages(file: LmdbFile, meta: Meta, known: KnownPages): LostPa
   return { leaves: leaves.toSorted((a, b) => (a.first < b.first ? -1 : 1)), isAll };
 }
 
-/** False: what says so is damaged. */
+/** Returns false if the free list is corrupt. */
 function addFree(file: LmdbFile, meta: Meta, known: KnownPages): boolean {
   const pages = meta.freeRoot === null ? [] : [meta.freeRoot];
-  // Of a damaged file the pages may lead in a circle.
+  // Pages of a corrupt file may form a cycle.
   let left = meta.lastPage;
   for (let page = pages.pop(); page !== undefined; page = pages.pop()) {
     const nodes = left-- > 0n ? file.nodes(page, meta) : null;
@@ -82,7 +82,10 @@ function addFree(file: LmdbFile, meta: Meta, known: KnownPages): boolean {
   return true;
 }
 
-/** How many there are, then the pages; 0 is a gap, and −n stands before the first of n pages in a row. */
+/**
+ * A free list is a count followed by page numbers. 0 is an unused slot, and −n precedes the first of n consecutive
+ * pages.
+ */
 function addList(list: Uint8Array, known: KnownPages): void {
   const view = new DataView(list.buffer, list.byteOffset, list.length);
   const end = Math.min(Number(view.getBigInt64(0, true)) + 1, list.length >> 3);
@@ -94,8 +97,10 @@ function addList(list: Uint8Array, known: KnownPages): void {
 }
 
 /**
- * The last state of the file; null: both pages that say where it begins are damaged. With one of them gone it may be that of the other, or the
- * one after it, whose root is then found among the pages. That may also be one that a writer was killed in; so it counts where it is whole.
+ * Returns the latest state of the file, or null if both meta pages are corrupt.
+ *
+ * If one meta page is corrupt, it may have been the newer one, so the pages are scanned for the root of the next
+ * transaction. A writer may have been killed during that transaction, so it is used only if its tree is intact.
  */
 export function latestOf(file: LmdbFile, database: string): Meta | null {
   const [meta, earlier] = file.metas();
@@ -105,12 +110,12 @@ export function latestOf(file: LmdbFile, database: string): Meta | null {
     const transaction = file.transactionOf(page, meta);
     if (transaction !== meta.transaction + 1n) continue;
     const root = file.nodes(page, meta)?.find(({ key }) => key === `${database}\0`)?.tree;
-    // Of this one nobody knows which pages are free.
+    // The free list of this state is unknown.
     const next = { ...meta, transaction, mainRoot: page, freeRoot: NOWHERE, lastPage: pages - 1n };
     if (typeof root === 'bigint' && isTreeSound(file, next, root)) return next;
   }
   return meta;
 }
 
-/** A page that is none of a tree. */
+/** A page number that belongs to no tree. */
 const NOWHERE = 0n;

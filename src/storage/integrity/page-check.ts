@@ -1,27 +1,27 @@
 /**
- * What is missing of LMDB's file, and which of its pages the disk has damaged: looked for before LMDB reads them.
+ * Finds truncation and corrupt pages in LMDB's file before LMDB reads it.
  *
- * LMDB maps the file into memory and takes it for whole and good. To read a page behind its end is the end of the process (SIGBUS), and so
- * is, for a cursor, a page that is none of a tree (an assertion). Neither is an error that could be caught.
+ * LMDB maps the file into memory and assumes that it is intact. Reading past its end kills the process with SIGBUS. A
+ * cursor that reaches an invalid page kills it with an assertion. Neither can be caught.
  *
- *     the file is shorter than it says     walk the trees: does all that hangs on them lie within it? Pages at the end that were free
- *                                          again in the transaction that took them may never have been written
- *     pages may be damaged                 walk the records: which keys lie under pages that make no sense?
+ *     the file is shorter than it claims   walk the trees to see whether every reachable page is in the file; trailing
+ *                                          pages that one transaction allocated and freed may never have been written
+ *     pages may be corrupt                 walk the records to find the key ranges below invalid pages
  */
 import type { Key } from '../../../crdts/store.ts';
 import { isKnownHere, LmdbFile, type Meta, type PageNode } from './lmdb-file.ts';
 import { KnownPages, type LostPages, lostPages } from './lost-pages.ts';
 
-/** A writer that is at work may change what is being walked. Then it is looked at again, so often. */
+/** An active writer may change the pages during the walk, so the walk is retried up to this many times. */
 const TRIES = 5;
 
-/** How many bytes are there, and that all which are needed are. */
+/** The size of the file, and whether it contains every reachable page. */
 export interface Extent {
   readonly bytes: number;
   readonly isWhole: boolean;
 }
 
-/** Throws the file system's errors. Costs two reads where the file is as long as it says. */
+/** Throws file system errors. Costs two reads if the file is as long as it claims. */
 export function extentOf(path: string): Extent {
   const file = new LmdbFile(path);
   try {
@@ -38,12 +38,12 @@ export function extentOf(path: string): Extent {
   }
 }
 
-/** Whether every page that hangs on the roots lies within so many bytes. One that makes no sense leads nowhere. */
+/** Whether every reachable page lies within the first `bytes` bytes. Invalid pages are not followed. */
 function isWithin(file: LmdbFile, meta: Meta, bytes: number): boolean {
   const isThere = (page: bigint, count: number): boolean =>
     (page + BigInt(count)) * BigInt(meta.pageBytes) <= BigInt(bytes);
   const pages = [meta.freeRoot, meta.mainRoot].filter((root) => root !== null);
-  // Of a damaged file the pages may lead in a circle.
+  // Pages of a corrupt file may form a cycle.
   let left = meta.lastPage + 1n;
   for (let page = pages.pop(); page !== undefined && left-- >= 0n; page = pages.pop()) {
     if (!isThere(page, 1)) return false;
@@ -55,19 +55,22 @@ function isWithin(file: LmdbFile, meta: Meta, bytes: number): boolean {
   return true;
 }
 
-/** Keys from `start` on and before `end`: in a leaf, or nowhere (null), since the disk has damaged what leads to them. */
+/**
+ * A key range, from `start` (inclusive) to `end` (exclusive), and the leaf that holds it. `leaf` is null if corruption
+ * has made the range unreadable.
+ */
 export interface Stretch {
   readonly start: Key;
   readonly end: Key;
   readonly leaf: bigint | null;
 }
 
-/** Behind every key. */
+/** Sorts after every key. */
 const KEYS_END: Key = '\u0100';
 
 /**
- * All of the named database, in order. Nobody may write meanwhile. Reads all that is no long value: some 5 µs for each page, and twice that
- * where something is damaged.
+ * Returns the key ranges of the named database, in order. The file must not be written meanwhile. Reads every page
+ * except long values, at about 5 µs per page, or twice that if there is corruption.
  */
 export function stretchesOf(file: LmdbFile, meta: Meta, database: string): Stretch[] {
   const root = file.rootOf(database, meta);
@@ -80,7 +83,7 @@ export function stretchesOf(file: LmdbFile, meta: Meta, database: string): Stret
   return [...search.found].flatMap((stretch) => (stretch.leaf === null ? search.filled(stretch, lost) : [stretch]));
 }
 
-/** Whether the file is LMDB's, as far as one of its first two pages says. */
+/** Whether at least one of the first two pages is an LMDB meta page. */
 export function isKnown(path: string): boolean {
   const file = new LmdbFile(path);
   try {
@@ -101,7 +104,7 @@ class Search {
     this.#file = file;
     this.#meta = meta;
     this.known = new KnownPages(meta);
-    // Of a damaged file the pages may lead in a circle.
+    // Pages of a corrupt file may form a cycle.
     this.#left = meta.lastPage + 1n;
   }
 
@@ -118,7 +121,7 @@ class Search {
   }
 
   #leaf(page: bigint, nodes: readonly PageNode[], start: Key, end: Key): void {
-    // A long value that is not there is a stretch of one key.
+    // A missing long value is an unreadable range of one key.
     let from = start;
     for (const { key, longValue } of nodes) {
       if (longValue === null) continue;
@@ -130,13 +133,13 @@ class Search {
     this.found.push({ start: from, end, leaf: page });
   }
 
-  /** What is left of a stretch that cannot be reached, once the leaves are known that nothing leads to. */
+  /** Splits an unreadable range into the parts that orphaned leaves cover and the parts that remain unreadable. */
   filled(gap: Stretch, { leaves, isAll }: LostPages): Stretch[] {
     this.found.length = 0;
     const within = leaves.filter(({ first, last }) => first >= gap.start && last < gap.end);
     let from = gap.start;
     within.forEach(({ page, first, last }, i) => {
-      // Between two of them there may have been another.
+      // A leaf between two orphaned leaves may have been lost.
       if (!isAll && first > from) this.found.push({ start: from, end: first, leaf: null });
       const end = isAll ? (within[i + 1]?.first ?? gap.end) : `${last}\0`;
       this.#leaf(page, this.#file.nodes(page, this.#meta) ?? [], isAll ? from : first, end);
@@ -147,7 +150,7 @@ class Search {
   }
 }
 
-/** The first key of a branch says nothing. */
+/** The first key of a branch is unused. */
 const isInOrder = (nodes: readonly PageNode[], start: Key, end: Key): boolean =>
   nodes.every(
     ({ key }, i) => (i === 0 ? key === '' || key >= start : key > (nodes[i - 1] as PageNode).key) && key < end,

@@ -1,38 +1,47 @@
 /**
- * Whether LMDB may read its file: looks at every page that LMDB would follow, in the order in which they lie there, as fast as the disk gives them.
+ * Checks that LMDB can safely read its file. It visits every page that LMDB could reach, in file order, at the speed of
+ * the disk.
  *
- * ⚑ damage-first: LMDB believes its pages, and they have no checksum. Of one that is none any more it may take a key of no bytes for the end of
- * the store, or end the process.
+ * ⚑ damage-first: LMDB trusts its pages, and they have no checksums. On a corrupt page it may mistake an empty key for
+ * the end of the data, or crash the process.
  *
- *     level by level     root ─▶ branches ─▶ leaves ─▶ where long values begin
- *     of each page       its number, what it is, that its nodes lie within it, and that its keys are those that led there
+ *     level by level     root ─▶ branches ─▶ leaves ─▶ first pages of long values
+ *     for each page      its number and type are right, its nodes lie within it, and its keys fit the parent's bounds
  *
- * It takes 0.2 s for a million small records (360 MB) that are in memory, else as long as the disk needs to read them.
+ * The check takes 0.2 s for a million small records (360 MB) in the page cache. Otherwise it takes as long as reading
+ * them from disk.
  *
- * Weakness: bytes within a value may be others. That shows in the record, or in the fingerprint (src/repair/guard.ts).
+ * Limitation: it does not detect changed bytes inside a value. Those show up when the record is decoded, or in the
+ * fingerprint (src/repair/guard.ts).
  */
 import type { Key } from '../../../crdts/store.ts';
 import { idle, soon } from '../../system/timers.ts';
 import { HEAD, HEAD_BYTES, isKnownHere, KINDS, LmdbFile, type Meta, NODE, NODE_HEAD_BYTES, PAGE } from './lmdb-file.ts';
 
-/** Read at a time: some 0.1 ms. */
+/** Bytes per read. A read takes about 0.1 ms. */
 const RUN_BYTES = 256 * 1024;
-/** So many pages that nobody asked for are read along with those around them. */
+/** A read may span this many unneeded pages between two needed ones. */
 const GAP_PAGES = 16;
-/** Pages that are known and not looked at yet, of each level of a tree: some 20 MB. Fewer would be read in a worse order. */
+/**
+ * The maximum number of queued pages per tree level, about 20 MB of memory. A smaller queue makes reads less
+ * sequential.
+ */
 const STEPS_MAX = 2 ** 17;
 
-/** A page, and between which keys those on it have to be; `high` '': not known. */
+/** A page and the bounds of its keys. `high` is '' if there is no known upper bound. */
 export interface Step {
   readonly page: number;
   readonly low: Key;
   readonly high: Key;
 }
 
-/** Whether all of the file can be read, and written; also where nothing is known of such a file. Nobody may write meanwhile. */
+/**
+ * Whether the whole file is safe to read and write. Also true on platforms whose file layout is unknown. The file must
+ * not be written during the check.
+ */
 export const isSound = (path: string, database: string): boolean => endOf(soundness(path, database));
 
-/** Whether all that hangs on this root of a named database can be read. */
+/** Whether every page below this root of a named database is readable. */
 export function isTreeSound(file: LmdbFile, meta: Meta, root: bigint): boolean {
   return endOf(new Walk(file, meta).tree(root, true));
 }
@@ -44,13 +53,16 @@ export function endOf(looking: Looking): boolean {
   }
 }
 
-/** Of the time in which others have their turns, it takes as much. */
+/** The length of each slice of a background check, and of the pause between slices. */
 const SLICE_MS = 2;
 
-/** How soon it is wanted. `not at all` ends it. */
+/** How urgent a check is. `not at all` cancels it. */
 export type Haste = 'at leisure' | 'soon' | 'not at all';
 
-/** Looks while others have their turns. The state that was last committed has to be left as it is. True also when it is not wanted any more. */
+/**
+ * Runs a check in slices and yields to the event loop between them. The pages of the last committed state must not
+ * change meanwhile. Also returns true if the check is cancelled.
+ */
 export async function inSlices(looking: Looking, haste: () => Haste): Promise<boolean> {
   while (haste() !== 'not at all') {
     await new Promise<void>((resolve) =>
@@ -65,10 +77,10 @@ export async function inSlices(looking: Looking, haste: () => Haste): Promise<bo
   return true;
 }
 
-/** A writer that is at work may use pages again while they are looked at. Then it is looked once more, so often. */
+/** An active writer may reuse pages during the check, so the check is tried up to this many times. */
 const TRIES = 5;
 
-/** As `isSound`, of a file that somebody may write meanwhile: in doubt it is. */
+/** `isSound` for a file that may be written concurrently. Returns true if the result is inconclusive. */
 export function isSoundMeanwhile(path: string, database: string): boolean {
   for (let tries = 0; tries < TRIES; tries++) {
     const before = transactionOf(path);
@@ -87,16 +99,16 @@ function transactionOf(path: string): bigint | undefined {
   }
 }
 
-/** In steps of a tenth of a millisecond when the file is in memory. Left early, it closes the file. */
+/** A check in steps of about 0.1 ms for a cached file. Ending it early closes the file. */
 export type Looking = Generator<void, boolean>;
 
-/** As `isSound`. */
+/** The stepwise form of `isSound`. */
 export function* soundness(path: string, database: string): Looking {
   const file = new LmdbFile(path);
   try {
     if (!isKnownHere) return true;
     const [meta, earlier] = file.metas();
-    // LMDB wants both.
+    // LMDB needs both meta pages.
     if (meta === undefined || earlier === undefined) return false;
     const root = file.rootOf(database, meta);
     if (root === undefined) return false;
@@ -107,7 +119,7 @@ export function* soundness(path: string, database: string): Looking {
   }
 }
 
-/** Puts them into the order of the file, and those together that are read at once. */
+/** Sorts the steps into file order and groups them into reads. */
 function* runsOf(steps: Step[], pageBytes: number): Generator<readonly Step[]> {
   steps.sort((a, b) => a.page - b.page);
   for (let from = 0, to = 1; from < steps.length; from = to++) {
@@ -121,14 +133,14 @@ function* runsOf(steps: Step[], pageBytes: number): Generator<readonly Step[]> {
   }
 }
 
-/** Numbers as the machine has them, which is as LMDB writes them. */
+/** Walks a tree and checks its pages. Reads numbers in native byte order, as LMDB writes them. */
 export class Walk {
   readonly #file: LmdbFile;
   readonly #pageBytes: number;
   readonly #bytes = Buffer.allocUnsafeSlow(RUN_BYTES);
   readonly #words = new Uint16Array(this.#bytes.buffer);
   readonly #longWords = new Uint32Array(this.#bytes.buffer);
-  /** Of a damaged file the pages may lead in a circle. */
+  /** The remaining page budget. Pages of a corrupt file may form a cycle. */
   #left: number;
   #next: Step[] = [];
   #longValues: Step[] = [];
@@ -139,14 +151,17 @@ export class Walk {
     this.#left = Number(lastPage) + 1;
   }
 
-  /** `isOrdered`: its keys are in the order of their bytes. */
+  /** `isOrdered` is true if the tree's keys are in byte order. */
   *tree(root: bigint | null, isOrdered: boolean): Generator<void, boolean> {
     if (root === null) return true;
     if (!(yield* this.#below([{ page: Number(root), low: '', high: '' }], isOrdered))) return false;
     return yield* this.#long();
   }
 
-  /** Looks at one page of records, and where its long values begin. Returns what is below it; null: the disk has damaged something. */
+  /**
+   * Checks one page of records and the first page of each of its long values. Returns its children, or null if it finds
+   * corruption.
+   */
   page(step: Step): readonly Step[] | null {
     const isGood = this.#read([step]) && this.#isGood(step, 0, true) && endOf(this.#long());
     const below = this.#next;
@@ -179,7 +194,7 @@ export class Walk {
     return true;
   }
 
-  /** Reads the pages from the first to the last of a run to the beginning of `#bytes`. */
+  /** Reads a run, from its first page to its last, into the start of `#bytes`. */
   #read(run: readonly Step[]): boolean {
     const [first, last] = [run[0], run.at(-1)] as [Step, Step];
     return this.#file.readInto(
@@ -193,7 +208,7 @@ export class Walk {
     return (page - (run[0] as Step).page) * this.#pageBytes;
   }
 
-  /** What it says that it is; 0: it is another page, or none. */
+  /** Returns the page's type, or 0 if its header has the wrong page number. */
   #kindOf(page: number, at: number): number {
     const [low, high] = [this.#longWords[at >> 2], this.#longWords[(at >> 2) + 1]] as [number, number];
     const isIt = low + high * 2 ** 32 === page || high + low * 2 ** 32 === page;
@@ -214,19 +229,19 @@ export class Walk {
     const isBranch = kind === PAGE.branch;
     for (let entry = list; entry < list + listEnd; entry += 2) {
       const offset = this.#wordAt(entry);
-      // Nodes begin at even bytes.
+      // Nodes start at even offsets.
       if (offset < nodesBegin || (offset & 1) !== 0 || offset + HEAD_BYTES + NODE_HEAD_BYTES > this.#pageBytes)
         return false;
       if (!this.#isWithin(list + offset, at + this.#pageBytes, isBranch)) return false;
     }
-    // The first key of a branch says nothing.
+    // The first key of a branch is unused.
     if (isOrdered && !isBranch && this.#isBefore(list + this.#wordAt(list), low)) return false;
     if (isOrdered && high !== '' && !this.#isBefore(list + this.#wordAt(list + listEnd - 2), high)) return false;
     if (isBranch) this.#descend(list, listEnd, low, high);
     return true;
   }
 
-  /** Whether the node ends where the page does, or before. Notes where its value lies when that is elsewhere. */
+  /** Whether the node ends within the page. If it has a long value, queues that value's first page. */
   #isWithin(node: number, end: number, isBranch: boolean): boolean {
     const value = node + NODE_HEAD_BYTES + this.#wordAt(node + NODE.keyBytes);
     if (isBranch) return value <= end;
@@ -234,7 +249,7 @@ export class Walk {
       return value + this.#wordAt(node) + this.#wordAt(node + 2) * 0x1_0000 <= end;
     }
     if (value + 8 > end) return false;
-    // A key may end at an odd byte.
+    // A key may end at an odd offset.
     this.#longValues.push({ page: Number(this.#bytes.readBigUInt64LE(value)), low: '', high: '' });
     return true;
   }
@@ -251,7 +266,9 @@ export class Walk {
     }
   }
 
-  /** Whether the key of the node comes before another, in the order of bytes. Makes nothing: it is asked twice for each page. */
+  /**
+   * Whether the node's key sorts before `other` in byte order. It does not allocate, because it runs twice per page.
+   */
   #isBefore(node: number, other: Key): boolean {
     const start = node + NODE_HEAD_BYTES;
     const length = this.#wordAt(node + NODE.keyBytes);

@@ -1,11 +1,13 @@
 /**
- * Compaction: LMDB never gives room back to the file system, it only uses it again. Its compacting copy leaves out what is free,
- * and writes pages in their order.
+ * Compacts a data file. LMDB reuses free pages but never returns them to the file system. Its compacting copy omits
+ * free pages and writes the rest in order.
  *
  *     data.mdb ──copy──▶ compacting/data.mdb ──fsync, rename──▶ data.mdb
  *
- * All of it under the writer's lock, so nobody writes what would be lost. Who reads the old file meanwhile goes on reading that;
- * ⚑ reader-seen: LMDB's table of readers goes with it, since a reader of the old file must not be taken for one of the new.
+ * Compaction holds the writer lock throughout, so no write can be lost. Existing readers continue to read the old file.
+ *
+ * ⚑ reader-seen: LMDB's reader table is deleted with the old file, so that its readers are not mistaken for readers of
+ * the new one.
  */
 import { mkdir, rename, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -26,12 +28,12 @@ import { syncDirectory, syncFile } from '../fsync.ts';
 const WORKSHOP = 'compacting';
 
 export interface CompactResult {
-  /** Of the data file. */
+  /** The size of the data file. */
   readonly bytesBefore: number;
   readonly bytesAfter: number;
 }
 
-/** Keys from `start` on and before `end`: some of them may be missing. */
+/** A key range, from `start` (inclusive) to `end` (exclusive), in which entries may be missing. */
 export interface Gap {
   readonly start: Key;
   readonly end: Key;
@@ -40,29 +42,30 @@ export interface Gap {
 export type Settle = (store: Storage, gaps: readonly Gap[]) => void;
 
 /**
- * `settle`: the disk's damage is left out, if there is any; called with what is left then, and with where something is missing, before it takes
- * the place of the file. null: a damaged file is refused. Throws as `openLmdb` does.
+ * Compacts the store in `dir`. If `settle` is null, a corrupt file is rejected. Otherwise the readable data is
+ * salvaged, and `settle` is called with that data and the gaps before the new file replaces the old one. Throws the
+ * same errors as `openLmdb`.
  */
 export async function compactLmdb(dir: string, settle: Settle | null = null): Promise<CompactResult> {
-  // What is no store must not get a lock's file either.
+  // Check that this is a store before creating a lock file in it.
   await (await openLmdb({ dir, readOnly: true })).close();
   const lock = await lockDirectory(dir);
   const workshop = join(dir, WORKSHOP);
   try {
-    // Of one that was killed.
+    // A killed compaction may have left it behind.
     await rm(workshop, { recursive: true, force: true });
     await mkdir(workshop);
     const [data, copy] = [join(dir, DATA_FILE), join(workshop, DATA_FILE)];
     if (await isWhole(dir, lock, settle === null)) await copyWhole(dir, workshop);
     else await salvage(dir, workshop, settle as Settle);
     const [{ size: bytesBefore }, { size: bytesAfter }] = [await stat(data), await stat(copy)];
-    // ⚑ only-original: it is to take its place.
+    // ⚑ only-original: the copy must be on disk before it replaces the original.
     await syncFile(copy);
     await rename(copy, data);
     await giveToOwner(dir, [DATA_FILE]);
     await rm(join(dir, LOCK_FILE), { force: true });
     await syncDirectory(dir);
-    // What could be read of it is in the copy.
+    // Everything readable in the write-ahead log is in the copy.
     await new LogFilesOfDirectory(dir).remove();
     await noteLeft(dir, data);
     return { bytesBefore, bytesAfter };
@@ -75,10 +78,13 @@ export async function compactLmdb(dir: string, settle: Settle | null = null): Pr
   }
 }
 
-/** Whether the disk has damaged nothing; then the data file has everything, and there is no log. Throws `PageDamaged` where that is to be refused. */
+/**
+ * Returns true if the store is intact, after checkpointing and deleting its write-ahead log. For a corrupt store,
+ * throws `PageDamaged` if `isRefused` and returns false otherwise.
+ */
 async function isWhole(dir: string, lock: DirectoryLock, isRefused: boolean): Promise<boolean> {
   try {
-    // ⚑ damage-first: LMDB copies some damage as if it were good, and other damage ends the process.
+    // ⚑ damage-first: LMDB silently copies some corruption and crashes on other kinds.
     if (!isSound(join(dir, DATA_FILE), RECORDS)) throw corruptPageError(dir);
     await emptyLog(dir, lock);
     return true;
@@ -100,10 +106,10 @@ async function copyWhole(dir: string, workshop: string): Promise<void> {
   await refuseOtherCopy(workshop, entryCount);
 }
 
-/** Entries that are written at a time. */
+/** Entries per commit. */
 const SALVAGED_AT_ONCE = 5_000;
 
-/** All that can be read, one by one. */
+/** Copies every readable entry. */
 async function salvage(dir: string, workshop: string, settle: Settle): Promise<void> {
   const from = new CorruptStorage(dir, join(dir, DATA_FILE), RECORDS, new LogFilesOfDirectory(dir));
   const to = await openLmdb({ dir: workshop, isUnfinished: true });
@@ -124,7 +130,7 @@ async function salvage(dir: string, workshop: string, settle: Settle): Promise<v
   await finishLmdb(workshop);
 }
 
-/** Returns where one cannot read on; null: nowhere. */
+/** Returns the gap that stopped the copy, or null if the copy reached the end. */
 async function copyUpToCorruption(from: Storage, to: Storage, start: Key): Promise<Gap | null> {
   let count = 0;
   try {
@@ -141,25 +147,28 @@ async function copyUpToCorruption(from: Storage, to: Storage, start: Key): Promi
 
 function noRoom(dir: string, cause: unknown): HearsayError {
   const text =
-    `There is no room beside the store in ${dir} for a copy without its gaps. Nothing was changed: ` +
-    'free as much space on its disk as its data takes, then compact it again.';
+    `There is not enough disk space for a compacted copy of the store in ${dir}. Nothing was changed. ` +
+    'Free up as much space as its data takes, then compact again.';
   return new HearsayError('StorageFull', text, { dir }, cause);
 }
 
-/** ⚑ only-original: LMDB copies a damaged page as if it were empty, and says nothing. Reading what hangs on it fails, here and in the copy. */
+/**
+ * ⚑ only-original: LMDB silently copies a corrupt page as an empty one. Reading the entries below that page fails, in
+ * both the original and the copy.
+ */
 async function refuseOtherCopy(workshop: string, entryCount: number): Promise<void> {
   const copy = await openLmdb({ dir: workshop, readOnly: true });
   try {
     const copiedCount = entryCountOf(copy);
     if (copiedCount === entryCount) return;
-    const text = `a copy of the store has ${copiedCount} of its ${entryCount} entries: its file is damaged, and was left as it is`;
+    const text = `the copy has ${copiedCount} of ${entryCount} entries; the data file is corrupt and was left unchanged`;
     throw storageFailed(workshop, new Error(text));
   } finally {
     await copy.close();
   }
 }
 
-/** After every key. */
+/** Sorts after every key. */
 const KEYS_END = '\u0100';
 
 function entryCountOf(storage: Storage): number {

@@ -1,12 +1,12 @@
 /**
- * Which files LMDB has open in this process, and how. lmdb-js opens a file once for all of a process: who opens it a second time is given
- * the first one's way in, whatever was asked for.
+ * Tracks which files LMDB has open in this process, and in which mode. lmdb-js opens each file once per process. A
+ * second caller gets the first caller's environment, whatever mode it asks for.
  *
- *     open to read, then to write     every write would fail, and go on failing when the reader is closed
+ * If a file were opened read-only and then for writing, every write would fail, even after the reader had closed. This
+ * module rejects that case before lmdb-js sees it. The opposite order is fine, because a reader can use a writer's
+ * environment.
  *
- * So this is refused before lmdb-js hears of it. The other way round is fine: who reads may use a writer's way in.
- *
- * Weakness: threads do not see each other's.
+ * Limitation: worker threads do not see each other's entries.
  */
 import { statSync } from 'node:fs';
 import { HearsayError } from '../../../crdts/error.ts';
@@ -18,7 +18,10 @@ interface Environment {
 
 export type Way = Pick<Environment, 'isReadOnly'>;
 
-/** By device and number of the file: a directory has many names. One list, should there be two copies of this module. */
+/**
+ * Keyed by device and inode, because a directory can have many paths. The map is global in case this module is loaded
+ * twice.
+ */
 const KEY = Symbol.for('hearsay.environments');
 const shared = globalThis as { [KEY]?: Map<string, Environment> };
 const environments = (shared[KEY] ??= new Map<string, Environment>());
@@ -31,13 +34,14 @@ const identityOf = (file: string): string => {
 export const isOpenHere = (file: string): boolean => environments.has(identityOf(file));
 
 /**
- * Opens `file` with `open`, which may make it, in this way. Throws `StorageLocked` where this process has it open in another, and what `open`
- * throws. `leave` is to be called once LMDB has closed it.
+ * Calls `open`, which may create `file`, and registers the file with the mode `way`. Throws `StorageLocked` if a writer
+ * opens a file that this process has open read-only, and any error from `open`. Call `leave` after LMDB has closed the
+ * file.
  */
 export function enter<T>(dir: string, file: string, way: Way, open: () => T): { opened: T; leave: () => void } {
   const known = environments.get(identityOf(file));
   if (known !== undefined && !way.isReadOnly && known.isReadOnly) {
-    const text = `The store in ${dir} is being looked into in this process: close what openReadOnly() gave, then open it.`;
+    const text = `The store in ${dir} is open read-only in this process. Close the store that openReadOnly() returned, then retry.`;
     throw new HearsayError('StorageLocked', text, { dir, pid: process.pid });
   }
   const opened = open();

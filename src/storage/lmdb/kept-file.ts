@@ -1,13 +1,13 @@
 /**
- * Notices that somebody has removed a file which this process has open: the system would go on taking writes to it until the process ends, and lose them then.
- * Where it was moved it is still a file.
+ * Detects that an open file has been deleted. The operating system would keep accepting writes to it, and discard them
+ * when the process exits. A file that was only moved does not count as deleted.
  */
 import { closeSync, fstatSync, openSync } from 'node:fs';
 
 export class KeptFile {
-  /** undefined: it is not there. */
+  /** Undefined if the file could not be opened. */
   readonly #handle: number | undefined;
-  /** Not every file system counts the names of a file. */
+  /** Some file systems do not report a link count. */
   readonly #isCounted: boolean = true;
 
   constructor(path: string) {

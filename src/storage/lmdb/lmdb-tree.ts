@@ -1,12 +1,14 @@
 /**
- * The tree: an open LMDB database, with what it has of the log (log-frames.ts) beside the records. LMDB reads synchronously, and writes on another thread.
+ * An open LMDB database. It holds the records and the checkpoint position of the write-ahead log (log-frames.ts). LMDB
+ * reads synchronously and writes on another thread.
  *
- * Always true: what one `write` is given is in one transaction; transactions are in the order of the calls, and on the disk once their
- * promise resolves; then reads see them.
+ * Invariant: each `write` is in one transaction, and transactions run in call order. When the promise resolves, the
+ * transaction is on disk and reads see it.
  *
- * Traps of lmdb-js kept away from here: a put that throws inside a batch leaves the half before it in the transaction, so
- * keys are checked at `put`; a failed commit carries its cause in a second promise, `commitError`, which must be listened
- * to; a key encoder must throw RangeError where a key does not fit, or long bounds are cut short unseen.
+ * This file works around three pitfalls of lmdb-js:
+ *   - A put that throws inside a batch leaves the earlier puts in the transaction. Keys are therefore validated at `put`.
+ *   - A failed commit reports its cause in a second promise, `commitError`, which must be handled.
+ *   - A key encoder must throw RangeError if a key does not fit. Otherwise long bounds are silently truncated.
  */
 import { storageClosed, storageReadOnly } from '../refusals.ts';
 import { statSync } from 'node:fs';
@@ -32,7 +34,7 @@ import {
 } from '../storage-errors.ts';
 import type { Tree, TreeSnapshot } from '../wal/tree.ts';
 
-/** lmdb-js as it is used here; its own types leave out some of it. */
+/** The lmdb-js types used here. Its declarations are incomplete. */
 export type Records = Database<Uint8Array, Key>;
 export type Root = RootDatabase<Uint8Array, Key>;
 
@@ -40,34 +42,35 @@ export interface LmdbSettings {
   readonly dir: string;
   /** The file whose size `mapSizeMax` limits. */
   readonly dataPath: string;
-  /** The name of what is read and written in it. */
+  /** The name of the database within the file. */
   readonly database: string;
   readonly mapSizeMax: number;
-  /** It may not write LMDB's table of readers: nobody knows that it reads, and pages may be used again under it. */
+  /**
+   * True if this reader cannot write LMDB's reader table. A writer then does not know about it and may reuse its pages.
+   */
   readonly isUnseen: boolean;
-  /** What the file says that it is from the first write on; null: it does. */
+  /** The format to store with the first write, or null if the stored format is current. */
   readonly newFormat: string | null;
-  /** Of a file that nobody has looked through for damage: looks before LMDB reads, while that is done. */
+  /** Set if the file has not been checked for corruption yet. It checks pages on demand until the full check ends. */
   readonly ahead?: LookingAhead | undefined;
   /** Runs once, after LMDB is closed. */
   readonly afterClose: () => Promise<void>;
 }
 
-/** No key is longer than KEY_BYTES_MAX, so a bound cut off here still stands between the same two keys. */
+/** No key is longer than KEY_BYTES_MAX, so a bound truncated to this length still falls between the same two keys. */
 const BOUND_BYTES_MAX = KEY_BYTES_MAX + 1;
 const HIGHEST_BOUND = '\xff'.repeat(BOUND_BYTES_MAX);
 
 /**
- * A process that was killed while it looked into the directory is still in LMDB's table of readers, and no room that was in use
- * then would ever be used again. After each move, and after so many other transactions, the
- * table is searched for such, which costs a microsecond.
+ * A killed reader stays in LMDB's reader table, and the pages of its snapshot would never be reused. Stale readers are
+ * removed after each checkpoint and after this many other transactions. The check takes a microsecond.
  */
 const WRITES_A_READER_CHECK = 256;
 
-/** Byte strings go into lmdb's buffers and out of them with no object in between. */
+/** Copies byte strings to and from lmdb's buffers without intermediate objects. */
 export const keyEncoder = {
   writeKey(key: Key, target: NodeBuffer, start: number): number {
-    if (start + key.length > target.length) throw new RangeError('The key does not fit into the buffer');
+    if (start + key.length > target.length) throw new RangeError('The key does not fit in the buffer.');
     return writeKey(key, target, start);
   },
   readKey(source: NodeBuffer, start: number, end: number): Key {
@@ -83,17 +86,17 @@ export class LmdbTree implements Tree {
   readonly #snapshots = new Set<LmdbSnapshot>();
   #writeCount = 0;
   #newFormat: string | null;
-  /** Set until the file has been looked through. What is to be written waits for that. */
+  /** Set until the file has been checked. Writes wait for the check. */
   #ahead: LookingAhead | undefined;
   readonly #looked: Promise<void>;
   #isAwaited = false;
-  /** The data file, from the first write on. */
+  /** The data file, opened at the first write. */
   #file: KeptFile | undefined;
-  /** What answers in LMDB's place once the disk has damaged the file. */
+  /** Serves reads in place of LMDB once corruption has been found. */
   #corrupt: CorruptStorage | undefined;
   whenCorrupt: (error: HearsayError) => void = () => {};
 
-  /** Takes over `root`, and closes it. */
+  /** Takes ownership of `root` and closes it in `close`. */
   constructor(root: Root, records: Records, settings: LmdbSettings) {
     this.#root = root;
     this.#records = records;
@@ -101,7 +104,7 @@ export class LmdbTree implements Tree {
     this.#ahead = settings.ahead;
     this.#newFormat = settings.newFormat;
     this.#looked = this.#ahead === undefined ? Promise.resolve() : this.#lookThrough();
-    // What keeps it from that is told to who writes, if anybody does.
+    // If the check fails, the next write reports the error.
     this.#looked.catch(() => {});
   }
 
@@ -111,9 +114,9 @@ export class LmdbTree implements Tree {
     if (this.#ahead?.leaf(key) === null) this.#giveUp(corruptPageError(this.#settings.dir));
     if (this.#corrupt !== undefined) return this.#corrupt.get(key);
     try {
-      // `getBinary` gives each value memory of its own, which takes as long as to find it.
+      // `getBinary` allocates a buffer per value, which takes as long as the lookup.
       const lent = this.#records.getBinaryFast(key);
-      // Its `length` is that of the value, and no other method knows that.
+      // Only `length` reflects the value's size. The buffer's methods ignore it.
       return lent === undefined ? undefined : copyOf(new Uint8Array(lent.buffer, lent.byteOffset, lent.length));
     } catch (error) {
       throw this.#failed(error);
@@ -144,8 +147,8 @@ export class LmdbTree implements Tree {
   }
 
   /**
-   * ⚑ damage-first: as much of a range as LMDB may read at once, from where reading begins: all of it, once the file has been looked through.
-   * Where the disk has damaged it, the store is given up.
+   * ⚑ damage-first: returns the leading part of a range that LMDB may safely read. After the full check, that is the
+   * whole range. If a page is corrupt, the store fails.
    */
   readonly #readable = (start: Key, end: Key, reverse = false): Keys => {
     const around = this.#ahead?.around(reverse ? end : start, reverse);
@@ -161,7 +164,7 @@ export class LmdbTree implements Tree {
     if (this.#corrupt !== undefined) return this.#corrupt.snapshot();
     const { dir, isUnseen } = this.#settings;
     if (this.#snapshots.size >= SNAPSHOTS_MAX) {
-      const text = `${SNAPSHOTS_MAX} backups, exports and the like read the store in ${dir} already: wait for some to end`;
+      const text = `${SNAPSHOTS_MAX} backups, exports or other snapshots of the store in ${dir} are already open. Wait for some to finish.`;
       throw new HearsayError('Overloaded', text, { limit: SNAPSHOTS_MAX });
     }
     const snapshot = new LmdbSnapshot(this.#root, this.#records, {
@@ -173,8 +176,8 @@ export class LmdbTree implements Tree {
     });
     this.#snapshots.add(snapshot);
     try {
-      // It has taken the place in the table of readers that this process had. ⚑ reader-seen: if there is no other place, it gives that
-      // back, since whoever writes has to read.
+      // The snapshot took this process's slot in the reader table. ⚑ reader-seen: if no other slot is free, the
+      // snapshot is closed again, because the writer must be able to read.
       this.#records.resetReadTxn();
       this.#records.getBinary(ANY_KEY);
       return snapshot;
@@ -186,13 +189,15 @@ export class LmdbTree implements Tree {
 
   // ---------------------------------------------------------------- writing
 
-  /** Lmdb begins to write while it is still being handed the rest. It reads the values later, and holds on to them. */
+  /**
+   * lmdb starts writing while it is still receiving entries. It keeps references to the values and reads them later.
+   */
   write(entries: Iterable<Entry>, note?: LogNote | null): Promise<void> {
     if (this.#corrupt !== undefined) return Promise.reject(corruptPageError(this.#settings.dir));
     if (this.#ahead !== undefined) return this.#writeOnceLooked(entries, note);
     let bytes = 0;
     const written = this.#records.batch(() => {
-      // The promises of writes inside a batch say nothing: that of the batch does.
+      // Only the batch's promise is meaningful, not those of the writes inside it.
       for (const [key, value] of entries) {
         bytes += key.length + value.length;
         if (value === TOMBSTONE) void this.#records.remove(key);
@@ -210,7 +215,7 @@ export class LmdbTree implements Tree {
 
   async #writeOnceLooked(entries: Iterable<Entry>, note: LogNote | null | undefined): Promise<void> {
     this.#isAwaited = true;
-    // Looking through a file is no reason for the process to stay; this is.
+    // The check alone does not keep the process alive, but a waiting write must.
     const stay = setInterval(() => {}, 1_000);
     await this.#looked.finally(() => clearInterval(stay));
     return this.write(entries, note);
@@ -222,25 +227,25 @@ export class LmdbTree implements Tree {
   }
 
   #written(isMoved: boolean): void {
-    // Else a read of this same turn could still look at the state before.
+    // Otherwise a read in this turn could still see the previous state.
     this.#records.resetReadTxn();
     if (isMoved || ++this.#writeCount % WRITES_A_READER_CHECK === 0) this.#root.readerCheck();
   }
 
-  /** lmdb-js rejects the batch, and tells the cause in a promise of its own that it rejects in the same breath. */
+  /** lmdb-js rejects the batch and reports the cause through a second promise, which it rejects at the same time. */
   async #rejected(error: unknown, bytes: number): Promise<never> {
     const { commitError = Promise.reject(error) } = error as { commitError?: Promise<never> };
-    // Should the cause not come, the failure still must.
+    // Report the failure even if the cause never arrives.
     const patience = new Promise<never>((_, reject) => setImmediate(reject, error));
     const cause: unknown = await Promise.race([commitError, patience]).catch((reason: unknown) => reason);
     throw commitFailure(this.#settings.dir, cause, bytes);
   }
 
   /**
-   * LMDB lets its file grow without end, so `mapSizeMax` is kept here: what is in use and what comes must fit. The pages that are rewritten
-   * may exceed it, until the next transaction uses those that were freed.
+   * Enforces `mapSizeMax`, because LMDB grows its file without limit. The pages in use plus `bytes` must fit. Rewritten
+   * pages may exceed the limit until the next transaction reuses the freed ones.
    *
-   * Throws `StorageCleared` where somebody has removed the file.
+   * Throws `StorageCleared` if the file has been deleted.
    */
   refuseFull(bytes: number): void {
     const { dir, mapSizeMax, dataPath } = this.#settings;
@@ -253,9 +258,9 @@ export class LmdbTree implements Tree {
     if (pageCount * (pageSize ?? 0) + bytes > mapSizeMax) throw storageFull(dir, undefined, { mapSizeMax, bytes });
   }
 
-  // ---------------------------------------------------------------- damage
+  // ---------------------------------------------------------------- corruption
 
-  /** Whether damage has been come upon. */
+  /** Whether corruption has been found. */
   get isDamaged(): boolean {
     return this.#corrupt !== undefined;
   }
@@ -267,9 +272,9 @@ export class LmdbTree implements Tree {
     this.#corrupt?.refuseDamaged();
   };
 
-  /** ⚑ damage-first: but a file that is too large to wait for it is in use meanwhile. */
+  /** ⚑ damage-first: the exception. A file that is too large to check first is checked while it is in use. */
   async lookThroughInUse(): Promise<void> {
-    // LMDB leaves the pages that it can reach as they are.
+    // The snapshot stops LMDB from reusing the pages that are being checked.
     const snapshot = this.snapshot();
     try {
       await this.#lookThrough();
@@ -291,14 +296,14 @@ export class LmdbTree implements Tree {
     }
   }
 
-  /** What reading came to, as an error of ours. */
+  /** Converts a read error to a hearsay error, and fails the store if it indicates corruption. */
   readonly #failed = (cause: unknown): unknown => {
     const failure = readFailure(this.#settings.dir, cause);
     if (failure instanceof HearsayError && failure.code === 'PageDamaged') this.#giveUp(failure);
     return failure;
   };
 
-  /** LMDB must not read the file any more, and what it was read for may be wrong already. */
+  /** Stops LMDB from reading the file. Snapshots fail too, because what they have already read may be wrong. */
   #giveUp(failure: HearsayError): void {
     const { dir, dataPath, database } = this.#settings;
     if (this.#corrupt !== undefined) return;
@@ -307,7 +312,7 @@ export class LmdbTree implements Tree {
     this.whenCorrupt(failure);
   }
 
-  /** A copy of what is durable as a database of its own in `dir`, without the room that is free. Rejects with LMDB's error. */
+  /** Copies the durable state, without free pages, to a new database in `dir`. Rejects with LMDB's error. */
   async copyTo(dir: string): Promise<void> {
     await this.#root.backup(dir, true);
   }
@@ -315,7 +320,7 @@ export class LmdbTree implements Tree {
   async close(): Promise<void> {
     if (this.#isClosed) return;
     this.#isClosed = true;
-    // LMDB must not be closed under a reader.
+    // LMDB must not be closed while it has readers.
     for (const snapshot of [...this.#snapshots]) snapshot.close();
     await this.#corrupt?.close();
     await this.#root.close();
@@ -328,30 +333,30 @@ export class LmdbTree implements Tree {
   }
 }
 
-/** Those that are in use, as lmdb-js names them. */
+/** The lmdb-js statistics that count pages in use. */
 const PAGES = ['treeBranchPageCount', 'treeLeafPageCount', 'overflowPages'] as const;
 
-/** At a time: each is a reader of LMDB's, and holds up the use of room that is free. */
+/** The maximum number of open snapshots. Each takes an LMDB reader slot and delays the reuse of free pages. */
 const SNAPSHOTS_MAX = 500;
 
-/** No key of ours: what is asked for does not matter. */
+/** A dummy key for reads whose result does not matter. */
 const ANY_KEY = '\0';
 
-/** The number of the last transaction that was committed, by anybody. */
+/** The id of the last transaction that any process committed. */
 function lastWriteOf(records: Records): number {
   const { env } = records as unknown as { env: { info(): { readonly lastTxnId: number } } };
   return env.info().lastTxnId;
 }
 
 /**
- * For who reads and is in no table of readers, where nobody wrote as he came. LMDB uses a page again only in the second transaction after the
- * one that let go of it. So what was read is of one state if none was committed since the reading began.
+ * Protects an unregistered reader that started when there was no writer. LMDB reuses a page no earlier than the second
+ * transaction after the one that freed it. So the reads are consistent if nothing was committed since they began.
  */
 function refuseChanged(dir: string, before: number, after: number): void {
   if (before !== after) throw readerUnseen(dir);
 }
 
-/** What LMDB has thrown, as what is to be thrown on. */
+/** Converts an LMDB error to the error to throw. */
 type Failed = (cause: unknown) => unknown;
 
 function attempt<T>(failed: Failed, read: () => T): T {
@@ -365,21 +370,23 @@ function attempt<T>(failed: Failed, read: () => T): T {
 interface SnapshotSettings {
   readonly dir: string;
   readonly failed: Failed;
-  /** As much of a range as may be read at once, from where reading begins. */
+  /** Returns the leading part of a range that is safe to read. */
   readonly readable: (start: Key, end: Key, reverse?: boolean) => Keys;
-  /** Of a reader that nobody sees; else null. */
+  /** Returns the last transaction id. Null unless the reader is unregistered. */
   readonly lastWrite: (() => number) | null;
   readonly closed: (snapshot: LmdbSnapshot) => void;
 }
 
-/** Entries, and about as many bytes of them, that a snapshot reads ahead: no cursor is left open while others do something else. */
+/**
+ * A snapshot reads ahead up to this many entries, or about this many bytes, so that no cursor stays open while other
+ * work runs.
+ */
 const PAGE_ENTRIES = 256;
 const PAGE_BYTES = 2 ** 20;
 
 /**
- * One read transaction, kept. LMDB writes changed pages elsewhere and leaves those that a transaction can reach as they
- * are; so it holds up nobody, and the file cannot use the room again before it ends. (lmdb-js leaves a transaction
- * that is in use alone when it turns to the next.)
+ * A long-lived read transaction. LMDB is copy-on-write, so the transaction blocks no writer, but its pages cannot be
+ * reused until it ends. lmdb-js does not reset a transaction that is in use when it starts the next one.
  */
 class LmdbSnapshot implements TreeSnapshot {
   readonly #root: Root;
@@ -394,7 +401,7 @@ class LmdbSnapshot implements TreeSnapshot {
     this.#records = records;
     this.#settings = settings;
     this.#lastWrite = settings.lastWrite?.() ?? 0;
-    // Else it could be the transaction that others in this turn read in, which may have begun before the last commit.
+    // Otherwise this could be the read transaction shared in this turn, which may predate the last commit.
     records.resetReadTxn();
     this.#transaction = attempt(settings.failed, () => records.useReadTransaction());
     this.#check();
@@ -466,7 +473,7 @@ class LmdbSnapshot implements TreeSnapshot {
     this.#settings.closed(this);
   }
 
-  /** From here on every read throws this. */
+  /** Makes every later read throw `failure`. */
   fail(failure: HearsayError): void {
     this.#failure = failure;
   }
@@ -512,7 +519,7 @@ function nextOf<T>(entries: Iterator<T>, failed: Failed): IteratorResult<T> {
   return attempt(failed, () => entries.next());
 }
 
-/** The bound as bytes that LMDB takes. */
+/** Converts a range bound to a key that LMDB accepts. */
 function boundOf(bound: Key): Key {
   if (bound === '') return '\0';
   if (bound.charCodeAt(bound.length - 1) > 0xff) return (bound.slice(0, -1) + HIGHEST_BOUND).slice(0, BOUND_BYTES_MAX);

@@ -1,35 +1,39 @@
 /**
- * Opening the storage of a node: LMDB, a copy-on-write B+ tree in one memory-mapped file, through lmdb-js.
+ * Opens a node's storage. The data is in LMDB, a copy-on-write B+ tree in one memory-mapped file, accessed through
+ * lmdb-js.
  *
- * A store that opens wrongly does more harm than one that does not open, so everything is looked at before anything is
- * written: can the directory be written, is there room, is nobody else writing, is the file ours, of a format we know,
- * and whole. Each answer has an error code of its own.
+ * Opening a bad store does more harm than failing to open it, so all checks run before the first write. The directory
+ * must be writable, have free space and have no other writer. The file must be a hearsay database of a known format,
+ * and intact. Each failure has its own error code.
  *
- * Layout of the file: the records are in the named database `records`; beside it the key `format` says `hearsay 3`. A
- * database with anything else in it is foreign and stays as it is (but for `lock.mdb`, which LMDB's every reader writes).
+ * The records are in the named database `records`. The root database has the key `format`, with the value `hearsay 3`.
+ * A database with other contents is foreign and is left unchanged, except for `lock.mdb`, which every LMDB reader
+ * writes.
  *
- * Before LMDB stands a log (logged-storage.ts): with it a commit costs one append and one sync, and LMDB is written in large transactions, each synced:
- * pages, fdatasync, the root through a file opened with O_DSYNC. This is LMDB's own order. lmdb-js's default, `overlappingSync`, publishes first and
- * flushes afterwards; it adds a recovery of its own, and a failed flush makes its close() wait for ever.
+ * A write-ahead log (WAL, logged-storage.ts) sits in front of LMDB, so a commit costs one append and one sync. LMDB is
+ * written in large transactions, each synced in LMDB's native order: the pages, fdatasync, then the root through a file
+ * opened with O_DSYNC. The lmdb-js default, `overlappingSync`, is off. It publishes before it flushes, adds its own
+ * recovery, and makes close() hang after a failed flush.
  *
- * ⚑ old-builds: `format` is raised with the first write.
+ * ⚑ old-builds: the first write upgrades `format`.
  *
- *     hearsay 1    no log, and each entry of the dot index by itself
- *     hearsay 2    the same, with a log that may have what the tree lacks
- *     hearsay 3    there may be a log, and groups of the dot index (crdts/dot-index.ts)
+ *     hearsay 1    no WAL; each dot-index entry is stored separately
+ *     hearsay 2    the same, with a WAL that may hold data that LMDB lacks
+ *     hearsay 3    an optional WAL, and grouped dot-index entries (crdts/dot-index.ts)
  *
- * Earlier builds wrote `relaxed` without any sync, and left a file `relaxed` beside the data that names the boot of the machine: of another boot, the
- * file may be torn, and is refused (`StorageTorn`).
+ * Earlier builds never synced in `relaxed` mode. They left a file named `relaxed` that holds the machine's boot id. If
+ * the machine has rebooted since, the data file may be corrupt and is rejected with `StorageTorn`.
  *
- * A file that was closed well and that nobody has touched since is looked through while the store is open already (checked-reads.ts): else opening would
- * take longer the more there is.
+ * A file that is unchanged since a clean shutdown is checked after the store has opened (checked-reads.ts). Otherwise
+ * the time to open would grow with the data.
  *
- * Weakness: what a disk damages while the store is open is noticed once the guard has read everything (src/repair/guard.ts). Until then LMDB may
- * take it for the end of the store, or end the process; the next start tells which.
- * Weakness: a file that is cut off while it is open, and a sector that the disk cannot read, end the process (SIGBUS): LMDB maps the file
- * into memory.
- * Weakness: what is opened with `readOnly` on a read-only file system stays open until the process ends, since lmdb-js
- * forgets an environment whose lock file it could not open for writing.
+ * Limitations:
+ *   - Corruption that occurs while the store is open is detected only when the consistency guard has read everything
+ *     (src/repair/guard.ts). Until then LMDB may mistake it for the end of the data, or crash the process. The next
+ *     start reports it.
+ *   - Truncating the open file, or an unreadable sector, kills the process with SIGBUS, because the file is mapped.
+ *   - A `readOnly` store on a read-only file system stays open until the process exits. lmdb-js loses track of an
+ *     environment whose lock file it could not open for writing.
  */
 import { messageOf } from '../refusals.ts';
 import { accessSync, closeSync, existsSync, openSync, readSync, type Stats, statfsSync, statSync } from 'node:fs';
@@ -66,34 +70,41 @@ import {
 } from '../storage-errors.ts';
 
 export interface LmdbOptions {
-  /** The directory of the store, made when missing. Nothing else should live in it. */
+  /** The data directory. It is created if missing, and should contain nothing else. */
   readonly dir: string;
   /** Default `strict`. */
   readonly durability?: Durability;
   /**
-   * To look into a store, also while another process writes it: takes no lock, reads in each turn what is durable by
-   * then, and writes throw `StorageReadOnly`. Default false.
+   * Opens the store for reading only, even while another process writes it. Takes no lock. Each turn of the event loop
+   * sees the data that is durable by then. Writes throw `StorageReadOnly`. Default false.
    */
   readonly readOnly?: boolean;
   /**
-   * Bytes that the data may take on the disk; a commit beyond fails with `StorageFull`. Kept to within what a single
-   * transaction rewrites. Room that deletes leave is used again, but the file never shrinks. Default: no limit.
+   * The maximum size of the data on disk, in bytes. A commit that would exceed it fails with `StorageFull`. The file
+   * may overshoot by the pages that one transaction rewrites. Deletes free space for reuse, but the file never shrinks.
+   * Default: no limit.
    */
   readonly mapSizeMax?: number;
-  /** A new store that opens for nobody else before `finishLmdb`. Default false. */
+  /** Marks a new store as incomplete, so that it cannot be opened again before `finishLmdb`. Default false. */
   readonly isUnfinished?: boolean;
 }
 
-/** What differs between machines; tests hand in their own. */
+/** Machine-specific dependencies, which tests replace. */
 export interface LmdbPlatform {
-  /** Imports lmdb, and with it the binary that was prebuilt for this platform. */
+  /** Imports lmdb and its prebuilt binary for this platform. */
   readonly load: () => Promise<Lmdb>;
-  /** The same text for as long as the machine runs, another after each start. */
+  /** Returns an id that changes each time the machine boots. */
   readonly bootId: () => Promise<string>;
   readonly os: NodeJS.Platform;
-  /** Page size of a new file; default that of the system: 4 KiB, 16 KiB on Apple silicon. A file keeps its own. */
+  /**
+   * The page size of a new file. Defaults to the system's: 4 KiB, or 16 KiB on Apple silicon. An existing file keeps
+   * its page size.
+   */
   readonly pageBytes?: number;
-  /** A file up to here is looked through for damage before it is written, a larger one once it is open. Default 512 MiB. */
+  /**
+   * Files up to this size are checked for corruption before the first write. Larger files are checked while in use.
+   * Default 512 MiB.
+   */
   readonly checkedFirstBytes: number;
   readonly logPace?: Partial<LogPace>;
 }
@@ -102,23 +113,23 @@ export interface Lmdb {
   open(options: RootDatabaseOptionsWithPath): Root;
 }
 
-/** The named database with everything in it. */
+/** The named database that holds all data. */
 export const RECORDS = 'records';
 /** Raise it when older code could misread what newer code writes. */
 const FORMAT_VERSION = 3;
 const FORMAT = `hearsay ${FORMAT_VERSION}`;
-/** In the place of a format, while a store is put together. */
+/** Stored as the format while a store is being built. */
 const UNFINISHED = 'hearsay unfinished';
 export const DATA_FILE = 'data.mdb';
 const RELAXED_FILE = 'relaxed';
 
-/** LMDB's first page: a header of 24 bytes, then this number in the byte order of the machine. */
+/** LMDB's first page has a 24-byte header, followed by this number in native byte order. */
 const LMDB_MAGIC = 0xbeefc0de;
 const LMDB_MAGIC_OFFSET = 24;
 
 /**
- * Below this even an empty store is not opened. LMDB maps its lock file into memory, and a mapped page for which the
- * disk has no room kills the process (SIGBUS) instead of giving an error.
+ * With less free space, even an empty store is not opened. LMDB maps its lock file into memory, and a mapped page that
+ * does not fit on the disk kills the process with SIGBUS.
  */
 const FREE_BYTES_MIN = 256 * 1024;
 
@@ -126,15 +137,15 @@ const thisMachine: LmdbPlatform = {
   load: () => import('lmdb'),
   bootId: readBootId,
   os: process.platform,
-  // A quarter of a second.
+  // Checking a file of this size takes about 0.25 s.
   checkedFirstBytes: 512 * 2 ** 20,
 };
 
 /**
- * Opens the store in `options.dir`, and makes it when there is none. Throws, each time with what to do about it:
- * `StorageUnavailable` (no lmdb for this platform), `DirectoryNotWritable`, `StorageLocked` (someone writes it),
- * `StorageFull`, `StorageMissing` (when only reading), `FormatForeign`, `FormatTooNew`, `StorageTorn`; else
- * `StorageFailed`. After a throw nothing is held, and a file that was refused is as it was.
+ * Opens the store in `options.dir`, creating it if necessary. Throws `StorageUnavailable` (no lmdb binary for this
+ * platform), `DirectoryNotWritable`, `StorageLocked` (there is another writer), `StorageFull`, `StorageMissing`
+ * (read-only mode), `FormatForeign`, `FormatTooNew`, `StorageTorn`, `PageDamaged` or `StorageFailed`. After an error,
+ * no resources are held and a rejected file is unchanged.
  */
 export async function openLmdb(options: LmdbOptions, machine: Partial<LmdbPlatform> = {}): Promise<Storage> {
   const platform: LmdbPlatform = { ...thisMachine, ...machine };
@@ -177,7 +188,7 @@ async function openLogged(
     throw error;
   }
   const isDue = !lock.isAfterDeath && (statOf(join(dir, DATA_FILE))?.size ?? 0) > platform.checkedFirstBytes;
-  // What keeps it from that, such as that it is closed, is told to who reads.
+  // If the check cannot finish, for example because the store is closed, readers get that error themselves.
   if (isDue) void tree.lookThroughInUse().catch(() => {});
   return new LoggedStorage(tree, files, {
     dir,
@@ -191,13 +202,16 @@ async function openLogged(
   });
 }
 
-/** Moves what is in the log of a store into its data file, which then has everything. `lock`: that of its directory. Throws as `openLmdb` does. */
+/**
+ * Checkpoints a store's WAL, so that the data file holds everything. `lock` is the lock on its directory. Throws the
+ * same errors as `openLmdb`.
+ */
 export async function emptyLog(dir: string, lock: DirectoryLock): Promise<void> {
   const lmdb = await loadLmdb(thisMachine);
   const reader = (await openTree(lmdb, { dir, readOnly: true }, thisMachine)) as LmdbTree;
   const isEmpty = noteOf(reader) === null;
   await reader.close();
-  // Where this process looks into it already, it cannot be written.
+  // Avoid opening it for writing, which fails if this process already has it open read-only.
   if (isEmpty) return;
   const tree = (await openTree(lmdb, { dir }, thisMachine, lock)) as LmdbTree;
   try {
@@ -207,7 +221,7 @@ export async function emptyLog(dir: string, lock: DirectoryLock): Promise<void> 
   }
 }
 
-/** A copy of the data file in `to`, a directory, without the room that is free. Rejects with LMDB's error. */
+/** Copies the data file, without its free pages, into the directory `to`. Rejects with LMDB's error. */
 export async function copyLmdb(dir: string, to: string): Promise<void> {
   const tree = (await openTree(await loadLmdb(thisMachine), { dir, readOnly: true }, thisMachine)) as LmdbTree;
   try {
@@ -223,8 +237,8 @@ async function loadLmdb(platform: LmdbPlatform): Promise<Lmdb> {
   } catch (cause) {
     const facts = { os: platform.os, arch: process.arch };
     const text =
-      `lmdb cannot be loaded on ${facts.os} ${facts.arch}: there is no prebuilt binary of it, or the install left it out. ` +
-      'Install again without --omit=optional, build it there (npm rebuild lmdb), or use the memory storage.';
+      `Cannot load lmdb on ${facts.os} ${facts.arch}: it has no prebuilt binary for this platform, or the binary was not installed. ` +
+      'Reinstall without --omit=optional, build it locally (npm rebuild lmdb), or use the memory storage.';
     throw new HearsayError('StorageUnavailable', text, facts, cause);
   }
 }
@@ -238,10 +252,13 @@ async function refuseMissing(dir: string): Promise<void> {
   if ((cause as NodeJS.ErrnoException).code === 'EACCES') {
     throw unreadable(dir, cause);
   }
-  throw new HearsayError('StorageMissing', `There is no store in ${dir} to read: check the path.`, { dir }, cause);
+  throw new HearsayError('StorageMissing', `There is no store in ${dir}. Check the path.`, { dir }, cause);
 }
 
-/** Makes the directory, checks the room in it, and takes its lock, which proves that files can be made there. */
+/**
+ * Creates the directory, checks its free space and locks it. Taking the lock also proves that files can be created
+ * there.
+ */
 async function prepareDirectory(dir: string, platform: LmdbPlatform): Promise<DirectoryLock> {
   try {
     await makeDirectory(resolve(dir), 0o700);
@@ -254,32 +271,34 @@ async function prepareDirectory(dir: string, platform: LmdbPlatform): Promise<Di
     if (cause instanceof HearsayError) throw cause;
     if (isFull(cause)) throw storageFull(dir, cause);
     const text =
-      `${dir} cannot be written (${messageOf(cause)}). It must be a directory in which this user may create files, ` +
+      `Cannot write to ${dir} (${messageOf(cause)}). It must be a directory in which this user can create files, ` +
       'on a local file system that is not mounted read-only.';
     throw new HearsayError('DirectoryNotWritable', text, { dir }, cause);
   }
 }
 
 /**
- * Makes a directory and those above it, trying each once. Not Node's `recursive`: that goes up and down for ever where a
- * directory is there and yet nothing can be made in it, as in /proc.
+ * Creates a directory and its parents, trying each once. Node's `recursive` option loops forever if a directory exists
+ * but nothing can be created in it, as in /proc.
  */
 async function makeDirectory(dir: string, mode = 0o777): Promise<void> {
   if (isDirectory(dir)) return;
   const parent = dirname(dir);
   if (parent !== dir) await makeDirectory(parent);
   try {
-    // For its owner alone: others would read what the node keeps from them.
+    // The data directory is owner-only. Otherwise other users could bypass the node's access control.
     await mkdir(dir, { mode });
   } catch (error) {
-    // Somebody else may have made it at the same moment.
+    // Another process may have created it concurrently.
     if (!isDirectory(dir)) throw error;
   }
   // Otherwise a power cut can take the new directory away, with every acknowledged write in it.
   await syncDirectory(parent);
 }
 
-/** Without `lock`: to read, and then it may be one that the disk has damaged. LMDB is closed again when anything is wrong. */
+/**
+ * Without `lock`, opens read-only and returns a `CorruptStorage` for a corrupt file. Closes LMDB again on any error.
+ */
 async function openTree(
   lmdb: Lmdb,
   options: LmdbOptions,
@@ -295,7 +314,8 @@ async function openTree(
     refuseOtherFile(dir, dataPath);
     const isUnsynced = await refuseTruncated(dir, platform);
     const isUnseen = lock === undefined && !(await isSeen(dir));
-    // ⚑ reader-seen: what LMDB reads while its pages are used again may be anything, also the end of this process.
+    // ⚑ reader-seen: if the writer reuses pages under an unregistered reader, LMDB may return garbage or crash this
+    // process.
     if (isUnseen && (await isLocked(dir))) throw readerUnseen(dir);
     if (!isOpenHere(dataPath)) refuseTwin(dir);
     if (lock?.isAfterDeath === false && isAsLeft(dir, dataPath, platform.checkedFirstBytes)) {
@@ -304,7 +324,7 @@ async function openTree(
     } else if (await isCorrupt(dir, dataPath, lock, platform)) {
       if (lock !== undefined) throw corruptPageError(dir);
       const corrupt = new CorruptStorage(dir, dataPath, RECORDS, new LogFilesOfDirectory(dir));
-      // Where it is damaged as well, the records speak for themselves.
+      // If the root database is corrupt too, skip the format check and read the records anyway.
       if (corrupt.beside.size > 0) refuseFormat(dir, Buffer.from(corrupt.beside.get(FORMAT_KEY) ?? []));
       return corrupt;
     }
@@ -337,12 +357,12 @@ async function openTree(
   }
 }
 
-/** A file up to here is looked through before it is read: at most a second when it is in memory. */
+/** Files up to this size are checked before a read-only open. That takes at most a second if the file is cached. */
 const CHECKED_BYTES_MAX = 2 * 2 ** 30;
 
 /**
- * Whether the disk has damaged pages of it. ⚑ damage-first: before LMDB reads them, since it takes some of them for the end of the store, and
- * others end the process. One that has ended a writer is looked for whatever it costs.
+ * Whether the file has corrupt pages. ⚑ damage-first: the check runs before LMDB reads them, because LMDB mistakes some
+ * for the end of the data and crashes on others. After a writer has crashed, the file is checked whatever its size.
  */
 async function isCorrupt(
   dir: string,
@@ -357,13 +377,13 @@ async function isCorrupt(
   return size <= CHECKED_BYTES_MAX && !((await isLocked(dir)) ? isSoundMeanwhile : isSound)(dataPath, RECORDS);
 }
 
-/** Whether LMDB can note this reader: else it reads all the same, and nobody knows. */
+/** Whether LMDB can register this reader. If not, LMDB still reads, but the writer does not know. */
 async function isSeen(dir: string): Promise<boolean> {
   try {
     await (await open(join(dir, LOCK_FILE), 'r+')).close();
     return true;
   } catch (error) {
-    // It makes the file where there is none.
+    // LMDB creates the file if it is missing.
     return (error as NodeJS.ErrnoException).code === 'ENOENT' && isWritable(dir);
   }
 }
@@ -374,7 +394,7 @@ const isWritable = (path: string): Promise<boolean> =>
     () => false,
   );
 
-/** With what lmdb knows and its types leave out. */
+/** Adds options that lmdb supports but does not declare. */
 type RootOptions = RootDatabaseOptionsWithPath & { readonly batchStartThreshold: number; readonly maxReaders: number };
 
 function lmdbOptions(options: LmdbOptions, platform: LmdbPlatform): RootOptions {
@@ -388,22 +408,22 @@ function lmdbOptions(options: LmdbOptions, platform: LmdbPlatform): RootOptions 
     maxReaders: READERS_MAX,
     readOnly,
     overlappingSync: false,
-    // A batch of ours is whole already: lmdb need not gather what one turn of the event loop writes.
+    // Writes are already batched, so lmdb need not batch them per turn of the event loop.
     eventTurnBatching: false,
-    // Of a large batch, the writing thread begins with the first writes while the others are still being handed over. Of
-    // a small one it would only wait for them.
+    // For a large batch, the writer thread starts while the remaining writes are still being passed in. For a small
+    // batch, it would only wait for them.
     batchStartThreshold: 100,
     ...(platform.pageBytes === undefined ? {} : { pageSize: platform.pageBytes }),
   };
 }
 
-/** Undefined when there are none, and `root` is only for reading. */
+/** Returns undefined if the database does not exist and `root` is read-only. */
 function openRecords(root: Root): Records | undefined {
   const options = { encoding: 'binary' as const, keyEncoder };
   return root.openDB<Uint8Array, string>(RECORDS, options);
 }
 
-/** Looks at the file before LMDB does: what is not LMDB's must not meet it. */
+/** Rejects a foreign or truncated file before LMDB opens it. */
 function refuseOtherFile(dir: string, dataPath: string): void {
   const found = statOf(dataPath);
   if (found === undefined) return;
@@ -416,19 +436,19 @@ function refuseOtherFile(dir: string, dataPath: string): void {
     closeSync(file);
   }
   if (magic[0] !== LMDB_MAGIC && !isKnown(dataPath))
-    throw foreign(dir, `${DATA_FILE} is not of LMDB, or from a machine of the other byte order`);
+    throw foreign(dir, `${DATA_FILE} is not an LMDB file, or comes from a machine with a different byte order`);
   const { bytes, isWhole } = extentOf(dataPath);
-  if (!isWhole) throw cutOff(dir, `${bytes} bytes are there, and some of its records lie behind them`);
+  if (!isWhole) throw cutOff(dir, `it has ${bytes} bytes, and some records lie beyond its end`);
 }
 
 function cutOff(dir: string, why: string): HearsayError {
   const text =
-    `The data of the store in ${dir} was cut off: ${why}. Nothing was changed. If it is a copy, copy it again; else restore a backup, or ` +
-    'move the directory away and let this node fetch its data from the others.';
+    `The data file of the store in ${dir} is truncated: ${why}. Nothing was changed. If this is a copy, copy it again. Otherwise restore a backup, or ` +
+    'move the directory away and let this node fetch its data from its peers.';
   return new HearsayError('StorageTorn', text, { dir });
 }
 
-/** null: there is nothing in the database at all, so it is ours to begin. */
+/** Returns null if the database is completely empty and can be initialised. */
 function readFormat(dir: string, root: Root): string | null {
   const bytes = root.getBinary(FORMAT_KEY);
   if (bytes === undefined) {
@@ -440,30 +460,32 @@ function readFormat(dir: string, root: Root): string | null {
   return refuseFormat(dir, bytes);
 }
 
-/** Returns the format, if it is one that can be read. */
+/** Returns the format. Throws if this build cannot read it. */
 function refuseFormat(dir: string, bytes: Buffer): string {
   const format = bytes.toString('latin1', 0, 40);
   if (format === UNFINISHED) {
-    const text = `The store in ${dir} was being restored, and that did not finish: remove the directory, and restore again.`;
+    const text = `The store in ${dir} is from a restore that did not finish. Remove the directory and restore again.`;
     throw new HearsayError('StorageTorn', text, { dir });
   }
   const version = /^hearsay ([1-9][0-9]{0,8})$/.exec(format)?.[1];
   if (version === undefined) throw foreign(dir, `its format is ${JSON.stringify(format)}`);
   if (Number(version) <= FORMAT_VERSION) return format;
   const text =
-    `The store in ${dir} has format ${version}, and this version of hearsay knows formats up to ${FORMAT_VERSION}. ` +
-    'Nothing was changed: open it with the version that wrote it, or with a newer one.';
+    `The store in ${dir} has format ${version}, but this version of hearsay supports formats up to ${FORMAT_VERSION}. ` +
+    'Nothing was changed. Open it with the version that wrote it, or a newer one.';
   throw new HearsayError('FormatTooNew', text, { dir, format: Number(version), formatMax: FORMAT_VERSION });
 }
 
 function writeFormat(root: Root, format: string): void {
   root.transactionSync(() => {
-    // Its promise settles with the transaction; were it returned, close() would wait for ever.
+    // The promise settles with the transaction. Returning it would make close() hang.
     void root.put(FORMAT_KEY, Buffer.from(format, 'latin1'));
   });
 }
 
-/** Makes the store in `dir` one that opens. It was made with `isUnfinished`, and is closed. */
+/**
+ * Marks a store as complete, so that it can be opened. It must have been created with `isUnfinished`, and be closed.
+ */
 export async function finishLmdb(dir: string): Promise<void> {
   const lmdb = await loadLmdb(thisMachine);
   const root = lmdb.open(lmdbOptions({ dir }, thisMachine));
@@ -475,23 +497,26 @@ export async function finishLmdb(dir: string): Promise<void> {
 }
 
 function foreign(dir: string, why: string): HearsayError {
-  const text = `${dir} holds a database that hearsay did not write: ${why}. Nothing was changed: choose another directory.`;
+  const text = `${dir} holds a database that hearsay did not write: ${why}. Nothing was changed. Choose another directory.`;
   return new HearsayError('FormatForeign', text, { dir });
 }
 
-/** True: an earlier build wrote it with `relaxed` since this machine started, and did not sync it. Of an earlier start: refused. */
+/**
+ * Returns true if an earlier build left unsynced `relaxed` writes during this boot. Throws `StorageTorn` if it did so
+ * during an earlier boot.
+ */
 async function refuseTruncated(dir: string, { bootId }: LmdbPlatform): Promise<boolean> {
   if (!existsSync(join(dir, RELAXED_FILE))) return false;
   const lastBootId = await readFile(join(dir, RELAXED_FILE), 'latin1').catch(() => undefined);
   if (lastBootId === undefined) return false;
   if (isSameBoot(lastBootId, await bootId())) return true;
   const text =
-    `The machine stopped while an earlier version had the store in ${dir} open with durability 'relaxed': its file may be torn. ` +
-    'Move the directory away and let this node fetch its data from the others again, or restore a backup.';
+    `The machine stopped while an earlier version had the store in ${dir} open with durability 'relaxed', so its data file may be corrupt. ` +
+    'Move the directory away and let this node fetch its data from its peers, or restore a backup.';
   throw new HearsayError('StorageTorn', text, { dir });
 }
 
-/** In this order: the note goes only once what it warns of cannot happen any more. */
+/** Syncs first, so that the marker file is removed only once the data is safe. */
 async function endRelaxed(dir: string, database: Root): Promise<void> {
   await new Promise<void>((resolve, reject) => {
     const { env } = database as unknown as { env: { sync(callback: (error?: Error) => void): void } };
@@ -500,13 +525,13 @@ async function endRelaxed(dir: string, database: Root): Promise<void> {
   await rm(join(dir, RELAXED_FILE), { force: true });
 }
 
-/** Linux names each boot; elsewhere the second of the start, as far as the wall clock can tell. */
+/** Linux provides a boot id. Other systems use the boot time in seconds, estimated from the wall clock. */
 async function readBootId(): Promise<string> {
   const id = await readFile('/proc/sys/kernel/random/boot_id', 'latin1').catch(() => undefined);
   return id?.trim() ?? `second ${Math.round(Date.now() / 1_000 - uptime())}`;
 }
 
-/** The wall clock may have been set in between: two minutes are taken for the same start. */
+/** The wall clock may have been adjusted, so boot times within two minutes count as the same boot. */
 const BOOT_SECONDS_APART_MAX = 120;
 
 function isSameBoot(left: string, right: string): boolean {
@@ -515,7 +540,10 @@ function isSameBoot(left: string, right: string): boolean {
   return Math.abs(Number(leftSecond) - Number(rightSecond)) <= BOOT_SECONDS_APART_MAX;
 }
 
-/** Not by way of another thread, here and in the other small questions at a start: each would take ten times as long, and LMDB does not either. */
+/**
+ * Synchronous, like the other small file system calls at startup and like LMDB itself. The thread pool would make each
+ * ten times slower.
+ */
 function statOf(path: string): Stats | undefined {
   try {
     return statSync(path);

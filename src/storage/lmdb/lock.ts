@@ -1,23 +1,25 @@
 /**
- * One writer per directory: a lock that the operating system gives back when its holder dies, however it dies.
+ * Allows one writer per directory, with a lock that the operating system releases however its holder exits.
  *
- * Two processes writing one store would use the same dots for different events, so a second one must be refused; and a
- * process killed with -9, or a container that ran out of memory, must not leave its store locked. Node has no `flock`.
- * A file with a process id in it can be checked against /proc, but not from another container on the same volume, where
- * every process is number 1; and taking over a stale file is a race. So the lock is a *listening socket* in the
- * directory: the kernel alone knows whether somebody listens, answers across containers (a socket file belongs to the
- * file system, not to a network), and stops answering when the process is gone.
+ * Two processes writing one store would use the same dots for different events, so the second must be rejected. But a
+ * process killed by SIGKILL or by running out of memory must not leave the store locked. Node has no `flock`. A pid
+ * file cannot be checked from another container on the same volume, where every process is pid 1, and replacing a stale
+ * pid file is a race. So the lock is a *listening Unix socket* in the directory. The kernel knows whether a process is
+ * listening, and this works across containers because a socket file belongs to the file system.
  *
- * Taking the lock: listen under a passing name, rename the socket to `writer-PID-NONCE.lock`, then ask every other entry
- * of that kind. One that answers holds the lock: withdraw. One that refuses is left from a dead process: remove it.
- *  - Never two holders: each is listening under its lasting name before it looks, so of two, the later one sees the other.
- *  - Removing is safe: names are never used twice, and a lasting name has listened from its first moment, so a
- *    refusal means that its holder is gone for good.
- *  - Two that arrive at the same moment may both be refused; nobody is ever wrongly let in.
- * Windows has named pipes, which exist once and die with their process: there the pipe itself is the lock.
+ * To take the lock, a process listens under a temporary name and renames the socket to `writer-PID-NONCE.lock`. It then
+ * connects to every other such socket. If one accepts, its process holds the lock and this one withdraws. If one
+ * refuses, its process is dead and the file is removed.
+ *   - There are never two holders. Each process listens under its final name before it checks, so the later one sees
+ *     the earlier one.
+ *   - Removal is safe. Names are never reused, and a socket is already listening when it gets its final name, so a
+ *     refused connection means that its holder is gone.
+ *   - Two processes that start at the same moment may both be rejected.
  *
- * Weakness: a file system without socket files cannot hold a store, and on one shared by several machines a socket is
- * only heard on its own. LMDB, which maps its file into memory, is not for those either.
+ * On Windows the lock is a named pipe, which is unique and disappears with its process.
+ *
+ * Limitation: a store needs a file system that supports socket files. On a file system shared by several machines, the
+ * lock works only within each machine. LMDB maps its file into memory and does not support those file systems either.
  */
 import { createHash, randomBytes } from 'node:crypto';
 import { readdirSync, realpathSync, renameSync } from 'node:fs';
@@ -28,9 +30,9 @@ import { join } from 'node:path';
 import { HearsayError } from '../../../crdts/error.ts';
 
 export interface DirectoryLock {
-  /** Whoever had it last was killed, or his machine stopped. */
+  /** True if the previous holder was killed or its machine stopped. */
   readonly isAfterDeath: boolean;
-  /** Gives the lock back. Idempotent. */
+  /** Releases the lock. Idempotent. */
   release(): Promise<void>;
 }
 
@@ -38,15 +40,15 @@ const LASTING_NAME = /^writer-(\d+)-[0-9a-f]{16}\.lock$/;
 const PASSING_NAME = /^writer-\d+-[0-9a-f]{16}\.lock\.new$/;
 
 /**
- * Takes the writer's lock of `dir`, which must exist. Throws `StorageLocked` when this or another process has it,
- * and the file system's own error when nothing can be created there.
+ * Takes the writer lock on `dir`, which must exist. Throws `StorageLocked` if this or another process holds it, and the
+ * file system's error if the socket cannot be created.
  */
 export async function lockDirectory(dir: string, platform: NodeJS.Platform = process.platform): Promise<DirectoryLock> {
   const home = realpathSync.native(dir);
   return platform === 'win32' ? lockByPipe(home) : lockBySocket(home);
 }
 
-/** Whether somebody writes the store in `dir`, as far as this user may ask. */
+/** Whether a process is writing the store in `dir`, as far as this user can tell. */
 export async function isLocked(dir: string): Promise<boolean> {
   const home = realpathSync.native(dir);
   const names = readdirSync(home).filter((name) => LASTING_NAME.test(name));
@@ -57,10 +59,13 @@ export async function isLocked(dir: string): Promise<boolean> {
 }
 
 const SOCKET_PATH_BYTES_MAX = 103;
-/** With a separator before it, and the longest number that a process can have. */
+/** The longest socket name, with a leading separator and the largest possible pid. */
 const NAME_BYTES_MAX = '/writer-4194304-0123456789abcdef.lock.new'.length;
 
-/** The path of a socket may be shorter than that of a directory: `act` is given a short link to it where it has to be. */
+/**
+ * Socket paths have a lower length limit than directory paths. If `home` is too long, `act` receives a short symbolic
+ * link to it.
+ */
 async function inReach<T>(home: string, act: (near: string) => Promise<T>): Promise<T> {
   if (Buffer.byteLength(home) + NAME_BYTES_MAX <= SOCKET_PATH_BYTES_MAX) return act(home);
   const shortcut = await mkdtemp(join(tmpdir(), 'hearsay-'));
@@ -91,22 +96,22 @@ async function lockBySocket(home: string): Promise<DirectoryLock> {
   } catch (error) {
     await rm(join(home, `${name}.new`), { force: true });
     await release();
-    // The passing name was taken for that of a dead process by one that looked at this very moment: it goes first.
+    // A concurrent process removed the temporary socket as stale. That process gets the lock.
     if ((error as NodeJS.ErrnoException).syscall === 'rename') throw locked(home);
     throw error;
   }
 }
 
-/** Returns whether somebody has died with the lock. */
+/** Throws if another process holds the lock. Returns true if a previous holder died without releasing it. */
 async function refuseOthers(home: string, near: string, own: string): Promise<boolean> {
   let hasDead = false;
   for (const other of readdirSync(home)) {
     const holder = LASTING_NAME.exec(other)?.[1];
     if (other === own || (holder === undefined && !PASSING_NAME.test(other))) continue;
     const answers = await isAnswered(join(near, other));
-    // A passing name that answers belongs to a process that is still to look, and will see this one.
+    // A temporary socket that accepts belongs to a process that has yet to check, and that will see this one.
     if (answers && holder !== undefined) throw locked(home, Number(holder));
-    // The owner of a passing name that was not listening yet finds it gone, and is refused.
+    // If a temporary socket was not listening yet, its owner finds it gone and is rejected.
     if (!answers) await rm(join(home, other), { force: true });
     hasDead ||= !answers && holder !== undefined;
   }
@@ -128,11 +133,12 @@ function listen(path: string): Promise<Server> {
   return new Promise((resolve, reject) => {
     const server = createServer((socket) => socket.destroy());
     server.once('error', reject);
-    // `exclusive`: a cluster worker would otherwise share the socket of its primary process.
-    // `writableAll`: another user must be able to ask, or a dead process of this one would keep it out.
+    // `exclusive`: otherwise a cluster worker would share the socket of its primary process.
+    //
+    // `writableAll`: other users must be able to connect, or a stale socket would lock them out.
     server.listen({ path, exclusive: true, writableAll: true }, () => {
       server.off('error', reject);
-      // What a listening socket may still report (too many files are open) does not loosen the lock.
+      // Later errors, such as too many open files, do not affect the lock.
       server.on('error', () => {});
       server.unref();
       resolve(server);
@@ -142,12 +148,15 @@ function listen(path: string): Promise<Server> {
 
 function stop(server: Server): Promise<void> {
   return new Promise((resolve) => {
-    // Called with an error when it is closed already; that is what was wanted.
+    // The callback gets an error if the server is already closed, which is fine.
     server.close(() => resolve());
   });
 }
 
-/** Whether somebody listens at `path`. Only a clear refusal counts as no: any doubt keeps the lock with its holder. */
+/**
+ * Whether a process is listening at `path`. Only a refused connection or a missing file counts as no, so the holder
+ * keeps the lock in case of doubt.
+ */
 function isAnswered(path: string): Promise<boolean> {
   return new Promise((resolve) => {
     const socket = connect(path);
@@ -165,6 +174,6 @@ function locked(dir: string, pid?: number): HearsayError {
   const holder = pid === undefined ? 'a process' : pid === process.pid ? 'this process' : `process ${pid}`;
   const text =
     `The store in ${dir} is open for writing in ${holder}. ` +
-    'Close it there, use another directory, or look into it with openReadOnly(), on the command line with --dir.';
+    'Close it there, use another directory, or read it with openReadOnly() (--dir on the command line).';
   return new HearsayError('StorageLocked', text, pid === undefined ? { dir } : { dir, pid });
 }

@@ -1,23 +1,23 @@
 /**
- * Whose the files of a store are. An administrator may compact the store of a node that runs as a user of its own, or look into it: what is made then belongs to
- * that user, who could not open it otherwise.
+ * Sets the owner of a store's files. Root may compact or inspect the store of a node that runs as another user. Any
+ * file created then must belong to that user, or the node could not open it.
  */
 import { constants, type Stats, statSync } from 'node:fs';
 import { open } from 'node:fs/promises';
 import { join } from 'node:path';
 
-/** To whom files in `dir` are to belong; null: to this user, as they do. */
+/** Returns the owner that files in `dir` should get, or null if they can stay with the current user. */
 function ownerOf(dir: string): Stats | null {
   if (process.getuid?.() !== 0) return null;
   const found = statSync(dir);
   return found.uid === 0 ? null : found;
 }
 
-/** Gives these files, where they are there and belong to root, to the owner of their directory. */
+/** Gives the named files to the owner of the directory, if they exist and belong to root. */
 export async function giveToOwner(dir: string, names: readonly string[]): Promise<void> {
   const owner = ownerOf(dir);
   for (const name of owner === null ? [] : names) {
-    // Whoever owns the directory may have put a link there, to a file that he is not to have.
+    // Do not follow links: the directory's owner could point one at a file that they must not own.
     const file = await open(join(dir, name), constants.O_RDONLY | constants.O_NOFOLLOW).catch(() => null);
     const found = await file?.stat();
     if (found?.isFile() && found.nlink === 1 && found.uid === 0) await file?.chown(owner!.uid, owner!.gid);
@@ -26,8 +26,8 @@ export async function giveToOwner(dir: string, names: readonly string[]): Promis
 }
 
 /**
- * Makes an empty file for him, where there is none. LMDB's table of readers cannot be given away later: to close it once more would give back the locks that LMDB has
- * on it.
+ * Creates an empty file for the directory's owner, unless it exists. LMDB's reader table cannot be given away later,
+ * because closing a second descriptor would release LMDB's locks on it.
  */
 export async function makeOwned(dir: string, name: string): Promise<void> {
   const owner = ownerOf(dir);

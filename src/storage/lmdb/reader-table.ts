@@ -1,12 +1,12 @@
 /**
- * LMDB's table of readers, in `lock.mdb`: by it a writer knows which pages somebody still reads. It tells processes apart by their ids alone,
- * and whether one lives by a lock on the byte of that number.
+ * Inspects LMDB's reader table in `lock.mdb`, which tells a writer which pages are still being read. LMDB identifies a
+ * process only by its pid. It tests whether the process is alive through a lock on the byte at that offset.
  *
- * ⚑ reader-seen: two processes in two containers may have one id. Of these the second waits for the first one's lock for 10 s, in lmdb-js, and then fails in
- * a way that ends the process. So it is looked for here before LMDB is asked.
+ * ⚑ reader-seen: processes in different containers may have the same pid. In lmdb-js, the second one waits 10 s for the
+ * first one's lock and then crashes. This module detects the conflict before LMDB is opened.
  *
- * An entry with this process's id may also be left from one that was killed. Only another process can tell, so one is started where there
- * is such an entry: LMDB removes those of the dead there.
+ * An entry with this process's pid may also be left over from a killed process. Only a different process can tell the
+ * two cases apart. So if there is such an entry, a child process is started, in which LMDB removes stale entries.
  */
 import { spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
@@ -16,12 +16,16 @@ import { HearsayError } from '../../../crdts/error.ts';
 export const LOCK_FILE = 'lock.mdb';
 
 /**
- * Readers at a time, of all processes, each 64 bytes of the file. Here each snapshot is one, and each process has one besides. LMDB's own
- * default is 126, and a table that is full turns away everybody, the node itself too.
+ * The maximum number of readers across all processes. Each takes 64 bytes of the file. Every snapshot uses one slot,
+ * and every process one more. LMDB's default is 126, and a full table rejects all new readers, including the node
+ * itself.
  */
 export const READERS_MAX = 2_048;
 
-/** Where the table begins behind LMDB's mutexes, which are as large as the system has them. Of others nothing is known. */
+/**
+ * The offset of the table. It follows LMDB's mutexes, whose size depends on the platform. Other platforms are not
+ * checked.
+ */
 const TABLE_AT: Readonly<Record<string, number>> = { 'linux x64': 208, 'linux arm64': 288 };
 const ENTRY_BYTES = 64;
 const COUNT_AT = 16;
@@ -29,7 +33,7 @@ const ID_AT = 8;
 
 const PATIENCE_MS = 5_000;
 
-/** Opens the environment, which has LMDB look for the dead, and closes it. */
+/** A script that opens the environment, removes stale readers and closes it. */
 const SWEEP = `
   import { createRequire } from 'node:module';
   const [from, path] = process.argv.slice(-2);
@@ -38,7 +42,10 @@ const SWEEP = `
   root.readerCheck();
   await root.close();`;
 
-/** Throws `ProcessIdTaken` when a process that lives uses the store under this one's id. To be asked while this one does not use it. */
+/**
+ * Throws `ProcessIdTaken` if a live process with the same pid uses the store. Call it only while this process does not
+ * have the store open.
+ */
 export function refuseTwin(dir: string): void {
   if (!hasEntry(dir, process.pid)) return;
   // The child process resolves lmdb, because bundlers do not provide `resolve` on `import.meta`.
@@ -48,12 +55,12 @@ export function refuseTwin(dir: string): void {
     stdio: 'ignore',
     env: { ...process.env, NODE_OPTIONS: '', ELECTRON_RUN_AS_NODE: '1' },
   });
-  // Where it could not be asked, nothing is known.
+  // If the child process failed, the result is unknown and the open proceeds.
   if (status !== 0 || !hasEntry(dir, process.pid)) return;
   const text =
-    `Another process that uses the store in ${dir} has the same id as this one, ${process.pid}, as processes in two containers may ` +
-    'have, and LMDB tells its readers apart by that alone. Run this one in the container of the other (docker exec), or let the two ' +
-    'share their process ids (docker run --pid=container:NAME).';
+    `Another process that uses the store in ${dir} has the same process id as this one (${process.pid}). This can happen across containers, ` +
+    'and LMDB identifies readers only by process id. Run this process in the same container (docker exec), or let both containers ' +
+    'share a PID namespace (docker run --pid=container:NAME).';
   throw new HearsayError('ProcessIdTaken', text, { dir, pid: process.pid });
 }
 

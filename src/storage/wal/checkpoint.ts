@@ -1,10 +1,12 @@
 /**
- * From the log into the tree: in slices, so that everybody else has a turn in between, and in several transactions.
+ * A checkpoint copies entries from the write-ahead log into LMDB. It works in slices and uses several transactions, so
+ * that it does not block the event loop.
  *
- * A slice is a range of keys. So each page of the tree is rewritten for one of them; with slices of whatever came one after the other, it was ten times
- * as many.
+ * Each slice is a range of keys, so an LMDB page is rewritten for only one slice. Slicing in arrival order rewrites ten
+ * times as many pages.
  *
- * ⚑ half-moved: before the tree has a part of them it says so, and it says that it has all only once they are on its disk.
+ * ⚑ half-moved: LMDB records that a checkpoint has begun no later than it receives the first entries. It records
+ * completion only once all entries are on disk.
  */
 import { soon } from '../../system/timers.ts';
 import type { LogNote } from './log-frames.ts';
@@ -12,17 +14,17 @@ import { type Entry, overlaid } from './overlay.ts';
 import type { Pending } from './pending.ts';
 import type { Tree } from './tree.ts';
 
-/** Entries handed to the tree at once: a quarter of a millisecond. */
+/** Entries passed to LMDB at a time. A slice takes about 0.25 ms. */
 export const SLICE_ENTRIES = 125;
-/** Slices that the tree may be behind. Those that wait share its next transaction. */
+/** The maximum number of slices in flight. Waiting slices share LMDB's next transaction. */
 const SLICES_AHEAD = 512;
 
-/** Of a turn of the event loop, ms. Others may wait for more than one such piece of work. */
+/** Time used per turn of the event loop. Other work may have to wait for more than one such step. */
 export const TURN_MS = 1.5;
 
 const nextTurn = (): Promise<void> => new Promise((resolve) => soon(resolve));
 
-/** Tells whether others are to have a turn now. */
+/** Decides when to yield to the event loop. */
 class Turns {
   readonly #turnMs: () => number;
   #beganMs = performance.now();
@@ -42,8 +44,8 @@ class Turns {
 }
 
 /**
- * `layers`: the newest last. `begun`, `done`: what the tree has of the log with the first of them, and with the last. `turnMs`: what this may take
- * of a turn of the event loop, in ms; asked now and then. Rejects as the tree does.
+ * Writes `layers` (newest last) to LMDB. The note `begun` is stored with the first slice, and `done` with the last.
+ * `turnMs` is called repeatedly for the current time budget per turn of the event loop. Rejects if an LMDB write fails.
  */
 export async function moveInto(
   tree: Tree,
@@ -59,7 +61,7 @@ export async function moveInto(
   let slice = sliceOf(entries, sliceEntries);
   for (; slice.length === sliceEntries; slice = sliceOf(entries, sliceEntries)) {
     const written = tree.write(slice, writes.length === 0 ? begun : undefined);
-    // What it rejects with is told below.
+    // A rejection is reported by the awaits below.
     written.catch(() => {});
     writes.push(written);
     await writes[writes.length - SLICES_AHEAD];
@@ -69,7 +71,7 @@ export async function moveInto(
   await tree.write(slice, done);
 }
 
-/** Under each key the newest entry. */
+/** Returns the newest entry for each key, in key order. */
 function inOrder([oldest, ...newer]: readonly Pending[]): Iterable<Entry> {
   return newer.reduce((older, layer) => overlaid(layer.lent(), older, false), oldest?.lent() ?? []);
 }

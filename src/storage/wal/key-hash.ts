@@ -1,12 +1,12 @@
 /**
- * 32 bits of a key, for tables in memory (pending.ts, new-rows.ts). They are never stored, and others in each process: nobody can prepare keys
- * that all want one place.
+ * A 32-bit hash of a key, for in-memory tables (pending.ts, new-rows.ts). Hashes are never stored. Each process uses a
+ * random seed, so an attacker cannot prepare colliding keys.
  */
 import type { Key } from '../../../crdts/store.ts';
 
 const SEED = (Math.random() * 2 ** 32) | 0;
 
-/** One key is looked for in several tables, and then often written. */
+/** Caches the last hash. A key is usually looked up in several tables and then written. */
 let lastKey: Key = '';
 let lastHash = 0;
 
@@ -19,7 +19,7 @@ export function hashOfKey(key: Key): number {
   return lastHash;
 }
 
-/** The same of a key that lies in `bytes`. */
+/** The same hash, for a key stored in `bytes`. */
 export function hashOfKeyIn(bytes: Uint8Array, from: number, to: number): number {
   let hash = SEED;
   for (let i = from; i < to; i++) hash = withByte(hash, bytes[i] as number);
@@ -31,7 +31,7 @@ function withByte(hash: number, byte: number): number {
   return product ^ (product >>> 15);
 }
 
-/** Other bits, each of which depends on all of these. */
+/** Mixes the bits so that each output bit depends on all input bits. */
 export function mixed(hash: number): number {
   const product = Math.imul(hash ^ (hash >>> 16), 0x297a2d39);
   return product ^ (product >>> 15);

@@ -1,20 +1,22 @@
 /**
- * The order of a layer's keys (pending.ts), found out only as far as somebody asks: a quicksort that leaves undone what no range has needed yet.
+ * Sorts the keys of a layer (pending.ts) lazily. It is a quicksort that partitions only the blocks that a range needs.
  *
- *     [q c x a m e]      who asks for "d" on has it split at some key, and again, until the block of "d" is small enough to sort
+ *     [q c x a m e]      a range from "d" splits the block repeatedly, until the block for "d" is small enough to sort
  *     [a c e] [q x m]
  *
- * So the first range of a large layer costs about two looks at each key, later ones next to nothing, and all of them together one sort, in
- * small steps. Keys are known by their numbers, 0, 1, 2 … as they came.
+ * The first range over a large layer costs about two comparisons per key, and later ranges cost very little. All ranges
+ * together cost one sort, spread over small steps. Keys are identified by number, in insertion order.
  *
- * Always true: each key that was placed is in one block, not before its `low` and before that of the next. Borders are added, never removed.
+ * Invariant: each placed key is in exactly one block. It is at least that block's `low` and less than the next block's
+ * `low`. Block boundaries are added but never removed.
  *
- * Source: Idreos, Kersten, Manegold, *Database cracking* (2007); here blocks are split at keys chosen by chance, not at those asked for.
+ * Source: Idreos, Kersten, Manegold, *Database cracking* (2007). Unlike the paper, this splits at random keys and not
+ * at the queried ones.
  */
 import { firstIndex } from '../../../crdts/search.ts';
 import type { Key } from '../../../crdts/store.ts';
 
-/** Below 0: the first comes before the second. */
+/** A comparison is negative if the first key sorts before the second. */
 export interface NumberedKeys {
   readonly size: number;
   compare(left: number, right: number): number;
@@ -22,16 +24,19 @@ export interface NumberedKeys {
 }
 
 interface Block {
-  /** Its least key. Of the first block it is not looked at. */
+  /** The block's smallest key. Ignored for the first block. */
   readonly low: number;
   readonly keys: number[];
-  /** So many of the first are in order. */
+  /** The length of the sorted prefix of `keys`. */
   sortedCount: number;
 }
 
-/** A block that is read has no more keys. To sort it costs their square; smaller ones make the list of blocks longer. */
+/**
+ * The maximum size of a block that is read. Sorting a block takes quadratic time, but smaller blocks make the block
+ * list longer.
+ */
 const SORTED_KEYS_MAX = 32;
-/** What `prepare` leaves for a range to look through. So many keys are in the processor's cache together. */
+/** The maximum block size after `prepare`. This many keys fit in the CPU cache. */
 const UNPREPARED_KEYS_MAX = 1_024;
 
 export class KeyOrder {
@@ -43,7 +48,7 @@ export class KeyOrder {
     this.#keys = keys;
   }
 
-  /** Does so much now that nobody waits long for a range, however many keys there are. */
+  /** Partitions in advance, so that no range takes long however many keys there are. */
   prepare(): void {
     if (this.#keys.size - this.#placedCount < UNPREPARED_KEYS_MAX) return;
     this.#place();
@@ -51,7 +56,10 @@ export class KeyOrder {
       while (this.#block(at).keys.length > UNPREPARED_KEYS_MAX) this.#split(at);
   }
 
-  /** Those with `start` <= key < `end`, some at a time. Keys that come meanwhile may be among them or not. */
+  /**
+   * Yields the keys with `start` <= key < `end`, one block at a time. Keys added during iteration may or may not be
+   * included.
+   */
   *range(start: Key, end: Key, reverse: boolean): Generator<readonly number[], void> {
     this.#place();
     const all = this.#keys;
@@ -62,7 +70,7 @@ export class KeyOrder {
       const { keys } = this.#block(at);
       const from = firstIndex(keys.length, (i) => isFromStart(keys[i] as number));
       const to = firstIndex(keys.length, (i) => isFromEnd(keys[i] as number));
-      // Where to go on is a key, not a place in the list: other ranges may split blocks meanwhile.
+      // Resume from a key, not from a block index, because other ranges may split blocks meanwhile.
       const border = reverse && at === 0 ? undefined : this.#blocks[reverse ? at : at + 1]?.low;
       yield reverse ? keys.slice(from, to).reverse() : keys.slice(from, to);
       if (border === undefined || (reverse ? !isFromStart(border) : isFromEnd(border))) return;
@@ -74,7 +82,7 @@ export class KeyOrder {
     return this.#blocks[at] as Block;
   }
 
-  /** Where the last block is whose border is not behind, once that block is small and in order. */
+  /** Finds the last block whose `low` does not satisfy `isBehind`, splits and sorts it, and returns its index. */
   #sortedBefore(isBehind: (low: number) => boolean): number {
     let at = firstIndex(this.#blocks.length - 1, (i) => isBehind(this.#block(i + 1).low));
     while (this.#block(at).keys.length > SORTED_KEYS_MAX) {
@@ -85,7 +93,7 @@ export class KeyOrder {
     return at;
   }
 
-  /** Puts the keys that have come since into their blocks. */
+  /** Assigns newly added keys to their blocks. */
   #place(): void {
     const all = this.#keys;
     let key = this.#placedCount;
@@ -110,7 +118,7 @@ export class KeyOrder {
     this.#blocks.splice(at + 1, 0, { low, keys: keys.splice(beforeCount), sortedCount: 0 });
   }
 
-  /** Of three different keys, so that there is one on either side of it. */
+  /** Returns the median of three distinct keys, so that neither side of the split is empty. */
   #middleOf(keys: readonly number[]): number {
     const third = Math.floor(keys.length / 3);
     const at = Math.floor(Math.random() * third);

@@ -1,5 +1,6 @@
 /**
- * A tree with layers of newer entries over it, the newest last: what is read while some of it is only in a log.
+ * Reads from LMDB through layers of newer entries that are only in the write-ahead log so far. The newest layer is
+ * last.
  */
 import type { Key, OrderedStore, RangeOptions } from '../../../crdts/store.ts';
 import type { Snapshot } from '../contract.ts';
@@ -7,7 +8,9 @@ import { type Entry, overlaid, TOMBSTONE, visible } from './overlay.ts';
 import { Pending } from './pending.ts';
 import type { TreeSnapshot } from './tree.ts';
 
-/** What the newest layer that knows of the key says: undefined: none does; `TOMBSTONE`: it was deleted. */
+/**
+ * Returns the key's value in the newest layer that has it: `TOMBSTONE` if it was deleted, undefined if no layer has it.
+ */
 export function newestOf(layers: readonly Pending[], key: Key): Uint8Array | undefined {
   for (let i = layers.length - 1; i >= 0; i--) {
     const value = (layers[i] as Pending).get(key);
@@ -31,14 +34,14 @@ export function rangeOver(
   return visible(entries, limit);
 }
 
-/** Both in one. */
+/** Merges two layers into a new one. */
 export function joined(older: Pending, newer: Pending): Pending {
   const both = new Pending();
   for (const layer of [older, newer]) both.putAll(layer);
   return both;
 }
 
-/** Of a tree and its log at one instant. The layers must not change. */
+/** A snapshot of LMDB and the WAL at one instant. The layers must not change. */
 export class SnapshotWithLog implements Snapshot {
   readonly #tree: TreeSnapshot;
   readonly #layers: readonly Pending[];

@@ -1,6 +1,6 @@
 /**
- * What the log asks of a disk: two files that are written over in turn. It is little, so that a test can have a disk of its own, whose power fails
- * between any two calls.
+ * The file operations of the write-ahead log, on two files that are overwritten alternately. The interface is small so
+ * that tests can substitute a disk that loses power between any two calls.
  */
 import { constants, fdatasync, readFileSync, writeSync, writevSync } from 'node:fs';
 import { type FileHandle, open, rm } from 'node:fs/promises';
@@ -9,42 +9,47 @@ import { giveToOwner } from '../lmdb/owner.ts';
 import { unreadable } from '../storage-errors.ts';
 import { syncStoreDirectory } from '../fsync.ts';
 
-/** Which of the two. */
+/** The index of a WAL file. */
 export type Turn = 0 | 1;
 
-/** What fails throws, or rejects, with the system's error. */
+/** Failures throw or reject with the operating system's error. */
 export interface LogFiles {
-  /** Opens both, and makes those that are missing, so that their names last. What is in them stays. */
+  /** Opens both files and keeps their contents. Creates missing files and makes their directory entries durable. */
   open(): Promise<void>;
-  /** The parts one behind the other. undefined: they are written already. */
+  /** Writes the parts consecutively at offset `at`. Returns undefined if the write completed synchronously. */
   write(turn: Turn, parts: readonly Uint8Array[], at: number): Promise<void> | undefined;
-  /** Leaves so many bytes of it. */
+  /** Truncates the file to `bytes`. */
   cut(turn: Turn, bytes: number): Promise<void>;
-  /** Resolves once all that was written to it is on the disk. */
+  /** Resolves once everything written to the file is on disk. */
   sync(turn: Turn): Promise<void>;
-  /** Both as they are now, also while they are written; null: one is not there. Throws `FileUnreadable`. */
+  /**
+   * Returns the current contents of both files, even during writes, or null if one is missing. Throws `FileUnreadable`.
+   */
   read(): [Buffer, Buffer] | null;
   close(): Promise<void>;
-  /** Closed before. */
+  /** Deletes both files. Call `close` first. */
   remove(): Promise<void>;
 }
 
 const NAMES = ['log.0', 'log.1'] as const;
 
 /**
- * More is written by another thread. Up to here it takes a few milliseconds, a tenth of what it took to make; and the sync begins at once, where
- * it would else wait for the next turn of the event loop.
+ * Larger writes use the thread pool. A write of this size takes a few milliseconds, a tenth of the time needed to
+ * produce it. Writing synchronously lets the sync start immediately, and not in the next turn of the event loop.
  */
 const AT_ONCE_BYTES_MAX = 4 * 2 ** 20;
 
-/** A file grows by as much as it has, within these. Not for frames that are as large: all their bytes would be written twice. */
+/**
+ * A file is extended by its current size, between these two limits. Large frames do not extend it in advance, because
+ * all their bytes would be written twice.
+ */
 const ROOM_BYTES_MIN = 64 * 1024;
 const ZEROS = new Uint8Array(2 ** 20);
 
 interface LogFile {
   readonly handle: FileHandle;
   bytes: number;
-  /** The last sync, of which the handle does not know. */
+  /** The last sync. The handle does not track it. */
   synced?: Promise<void>;
 }
 
@@ -58,7 +63,7 @@ export class LogFilesOfDirectory implements LogFiles {
 
   async open(): Promise<void> {
     for (const path of this.#paths) {
-      // For those who may read the data file.
+      // Readable by the same users as the data file.
       const handle = await open(path, constants.O_RDWR | constants.O_CREAT, 0o664);
       this.#files.push({ handle, bytes: (await handle.stat()).size });
     }
@@ -80,7 +85,7 @@ export class LogFilesOfDirectory implements LogFiles {
     return undefined;
   }
 
-  /** Zeros behind the end, so that the file does not grow for a while: then it is synced in half the time. */
+  /** Preallocates zeros after the end. A file that does not grow syncs in half the time. */
   #makeRoom(file: LogFile, end: number): void {
     if (end <= file.bytes) return;
     file.bytes = end;
@@ -88,7 +93,7 @@ export class LogFilesOfDirectory implements LogFiles {
     try {
       file.bytes += writeSync(file.handle.fd, room, 0, room.length, end);
     } catch {
-      // The frame is there. Whether there is room for the next one, that will tell.
+      // The frame itself is written. If the disk is full, the next write reports it.
     }
   }
 
@@ -100,7 +105,7 @@ export class LogFilesOfDirectory implements LogFiles {
 
   sync(turn: Turn): Promise<void> {
     const file = this.#files[turn] as LogFile;
-    // The handle's own method takes a twentieth of a small commit longer.
+    // `handle.datasync()` would make a small commit 5% slower.
     return (file.synced = new Promise((resolve, reject) =>
       fdatasync(file.handle.fd, (error) => (error === null ? resolve() : reject(error))),
     ));
@@ -119,7 +124,7 @@ export class LogFilesOfDirectory implements LogFiles {
 
   async close(): Promise<void> {
     for (const { handle, synced } of this.#files.splice(0)) {
-      // Who has asked for it is told what became of it.
+      // The caller of `sync` receives any error.
       await synced?.catch(() => {});
       await handle.close();
     }
@@ -130,7 +135,7 @@ export class LogFilesOfDirectory implements LogFiles {
   }
 }
 
-/** The system may take some of it at a time. */
+/** Returns the unwritten remainder after a partial write. */
 const restOf = (parts: readonly Uint8Array[], done: number): readonly Uint8Array[] =>
   done === 0 ? parts : [Buffer.concat(parts).subarray(done)];
 

@@ -1,38 +1,41 @@
 /**
- * The log's bytes. Each commit is one *frame*, so that it is there whole or not at all:
+ * The file format of the write-ahead log (WAL). Each commit is one *frame*, which is recovered completely or not at
+ * all:
  *
  *     run  number  synced  length  checksum │ entries (packed-entries.ts)
  *     8    8       8       4       4        │
  *
- * A *run* begins with a writer's first frame, and ends once the tree (LMDB) has all of them; after a crash the next writer goes on with it.
- * Frames of another run are waste: files are written over. `number` counts from 1 in each.
- * `synced` is the last frame that was known to be on the disk when this one was written. So a frame that is missing was never
- * promised to anybody, unless a good one says that it had been on the disk: then the disk has lost it.
+ * A *run* starts with a writer's first frame and ends when all its frames are checkpointed into LMDB. After a crash,
+ * the next writer continues the same run. Files are overwritten in place, so frames of other runs are ignored. `number`
+ * counts from 1 in each run.
  *
- * What the tree has of the log stands in the tree, written with the entries themselves (`LogNote`). Frames are moved into it in several
- * transactions, so it may have half of them: who reads needs all frames from `has` to `begun` beside it.
+ * `synced` is the last frame known to be on disk when this frame was written. If a valid frame says that a missing
+ * frame was synced, the disk has lost it. Any other missing frame is treated as never acknowledged.
+ *
+ * LMDB stores the checkpoint position (`LogNote`) in the same transactions as the entries. A checkpoint spans several
+ * transactions, so LMDB may hold frames in part. A reader then needs all frames after `has`, up to `begun`.
  */
 import { crc32 } from 'node:zlib';
 import { Reader, refuseUnless, Writer } from '../../../crdts/bytes.ts';
 import { Pending } from './pending.ts';
 
-/** Eight random bytes, as a byte string. No value holds them but by a chance that need not be counted with. */
+/** Eight random bytes, as a byte string. The chance that a stored value contains them is negligible. */
 export type Run = string;
 
 export interface LogNote {
   readonly run: Run;
-  /** The tree has this frame, and all before it. */
+  /** LMDB contains this frame and all earlier ones. */
   readonly has: number;
-  /** The tree may have some of the entries up to this one. */
+  /** LMDB may contain some entries of the frames up to this one. */
   readonly begun: number;
 }
 
 const RUN_BYTES = 8;
-/** Where each part of a frame's head is. */
+/** Offsets of the fields of a frame header. */
 const AT = { number: 8, synced: 16, length: 24, checksum: 28, entries: 32 } as const;
 export const HEAD_BYTES = AT.entries;
 
-/** What stands before these entries. */
+/** Returns the frame header for these entries. */
 export function headOf(
   { run, number, synced }: { readonly run: Run; readonly number: number; readonly synced: number },
   entries: Uint8Array,
@@ -69,7 +72,7 @@ function frameAt(file: Buffer, from: number): Frame | null {
   };
 }
 
-/** Every whole frame of a run, wherever it is: there may be a broken one before it, and older ones behind. */
+/** Yields every valid frame of a run, at any offset. A corrupt frame may come before it, and older frames after it. */
 function* framesOf(file: Buffer, run: Run): Generator<Frame> {
   const sought = Buffer.from(run, 'latin1');
   for (let at = file.indexOf(sought); at >= 0; ) {
@@ -79,21 +82,27 @@ function* framesOf(file: Buffer, run: Run): Generator<Frame> {
   }
 }
 
-/** What the log has and the tree lacks. */
+/** The frames of the WAL that are not checkpointed. */
 export interface Logged {
-  /** Of all those frames together. */
+  /** The merged entries of those frames. */
   readonly entries: Pending;
-  /** The last frame of them. */
+  /** The number of the last frame. */
   readonly last: number;
-  /** A frame that was on the disk, and is not whole any more; null: none. With one, `entries` has also what is behind it. */
+  /**
+   * The first frame that was synced but is missing or corrupt, or null. If set, `entries` also includes the frames
+   * after it.
+   */
   readonly lost: number | null;
-  /** Of each file: the last of those frames that is in it, and where that ends. Both 0: none is. */
+  /** For each file, the number and end offset of its last included frame. Both are 0 if it has none. */
   readonly ends: readonly Pick<Frame, 'number' | 'end'>[];
-  /** Whole frames are left out, because one before them is not there. */
+  /** True if valid frames were left out because an earlier frame is missing. */
   readonly hasGap: boolean;
 }
 
-/** `files`: the bytes of each file of the log, in any order. A frame that was never promised to anybody ends it, and is left out. */
+/**
+ * `files` holds the contents of the WAL files, in any order. Reading stops at the first missing frame, unless that
+ * frame is known to have been synced.
+ */
 export function readLogged({ run, has, begun }: LogNote, files: readonly Buffer[]): Logged {
   const found = files.map((file) => [...framesOf(file, run)]);
   const promised = found.flat().reduce((most, { synced }) => Math.max(most, synced), begun);
@@ -129,6 +138,6 @@ export function encodeNote({ run, has, begun }: LogNote): Uint8Array {
 /** Throws `Malformed`. */
 export function decodeNote(bytes: Uint8Array): LogNote {
   const reader = new Reader(bytes);
-  refuseUnless(reader.varint() === NOTE_VERSION, 'what the tree has of the log');
+  refuseUnless(reader.varint() === NOTE_VERSION, 'the version of the checkpoint position');
   return { run: reader.byteString(RUN_BYTES), has: reader.varint(), begun: reader.varint() };
 }

@@ -1,19 +1,25 @@
 /**
- * The storage contract over a log and a tree: a commit is durable once the log has it, and is moved into the tree later, with many others.
+ * Implements the storage contract with a write-ahead log (WAL) in front of LMDB. A commit is durable once it is in the
+ * WAL. A later checkpoint copies many commits into LMDB at once.
  *
- *     put, delete         commit()          one frame at a time         synced          some time         moved
- *     ───────────▶ open ───────────▶ queued ──────────────────▶ writing ──────▶ logged ─────────▶ moving ──────▶ the tree
- *     a read asks  first             second                     third           …                 …              last
+ *     put, delete         commit()          one frame at a time         synced         checkpoint         done
+ *     ───────────▶ open ───────────▶ queued ──────────────────▶ writing ──────▶ logged ─────────▶ moving ──────▶ LMDB
+ *     read order:  first             second                     third           …                 …              last
  *
- * Commits made while a frame is being written gather in `queued` and share the next one: one sync and one promise for all of them. All before the
- * tree is in memory, and bounded: what is not durable (`pendingBytes`) by those who await their commits or watch that number; what is logged by
- * `fileBytesMax` and `fileEntriesMax`. Beyond them commits wait for the move that is under way, so that a disk which cannot follow sets the pace.
+ * Commits made while a frame is being written collect in `queued` and share the next frame, one sync and one promise.
  *
- * Always true: an entry in a newer part hides those in older parts, deletions too. ⚑ log-first: the log has on the disk whatever is
- * moved into the tree, and is written over only once the tree has it on the disk.
+ * Every stage before LMDB is held in memory and is bounded. Callers bound the writes that are not yet durable, by
+ * awaiting their commits or by watching `pendingBytes`. `fileBytesMax` and `fileEntriesMax` bound the logged writes.
+ * Beyond those limits, commits wait for the running checkpoint, so a slow disk applies backpressure.
  *
- * Two kinds of commits go straight to the tree, once it has all that was logged before: the first ones, since who opens a store to write a few things
- * needs no log; and many large values, which a disk takes as fast there, and would have to write twice.
+ * Invariant: an entry in a newer stage, including a deletion, hides the entries in older stages.
+ *
+ * ⚑ log-first: a frame is on disk before it is checkpointed, and it is overwritten only after LMDB has its entries on
+ * disk.
+ *
+ * Two kinds of commit bypass the WAL and go directly to LMDB, once everything logged before them is checkpointed. The
+ * first few commits do, so that a process that writes little never creates a WAL. Large commits of large values do,
+ * because LMDB writes them just as fast and the WAL would write them a second time.
  */
 import { HearsayError } from '../../../crdts/error.ts';
 import { checkKey, KEY_BYTES_MAX, type Key, type RangeOptions } from '../../../crdts/store.ts';
@@ -34,28 +40,40 @@ import { WriteLog } from './write-log.ts';
 
 export interface LoggedSettings {
   readonly dir: string;
-  /** Commits do not sync the log. */
+  /** If true, commits do not sync the WAL. */
   readonly isRelaxed: boolean;
-  /** Runs once, after all is closed. `isWhole`: nothing has failed. */
+  /** Runs once, after everything is closed. `isWhole` is true if nothing failed. */
   readonly afterClose: (isWhole: boolean) => Promise<void>;
-  /** What the tree lacks of the last writer's log. */
+  /** The part of the previous writer's WAL that is not checkpointed yet. */
   readonly left?: LeftLog | undefined;
   readonly pace?: Partial<LogPace> | undefined;
 }
 
 export interface LogPace {
-  /** Commits of a writer that go straight to the tree. */
+  /** The number of commits after opening that go directly to LMDB. */
   readonly directCommits: number;
-  /** So many bytes are moved at once, or what came in some time. More at once rewrites fewer pages; a start after a kill takes longer. */
+  /**
+   * A checkpoint starts when this many bytes are logged, or after a delay. Larger checkpoints rewrite fewer pages but
+   * make crash recovery slower.
+   */
   readonly moveBytes: number;
-  /** Bytes in a file of the log beyond which commits wait for the move of the other one. Both are read at the next start, if this process is killed. */
+  /**
+   * When a WAL file holds this many bytes, commits wait for the checkpoint of the other file. Crash recovery reads both
+   * files.
+   */
   readonly fileBytesMax: number;
-  /** The same in entries, of which half are moved at once: small ones take more time and memory than their bytes say. */
+  /**
+   * The same limit in entries. A checkpoint starts at half of it. Small entries cost more time and memory than their
+   * size suggests.
+   */
   readonly fileEntriesMax: number;
   readonly sliceEntries: number;
-  /** What a move takes of a turn of the event loop. */
+  /** The time that a checkpoint may use per turn of the event loop. */
   readonly turnMs: number;
-  /** A commit of so many bytes, and so many for each entry, goes straight to the tree. With less at once, LMDB looks long for free pages. */
+  /**
+   * A commit goes directly to LMDB if it has at least `largeBytes` in total and `largeEntryBytes` per entry. With
+   * smaller transactions, LMDB spends a long time searching for free pages.
+   */
   readonly largeBytes: number;
   readonly largeEntryBytes: number;
 }
@@ -71,21 +89,30 @@ const PACE: LogPace = {
   largeEntryBytes: 2 * 2 ** 10,
 };
 
-/** With more in a commit the log begins, however few commits there were. Not by bytes: a few large values would need twice their room. */
+/**
+ * A commit with more entries starts the WAL, even if it is one of the first. The limit is not in bytes, because a few
+ * large values would then need twice their disk space.
+ */
 const DIRECT_ENTRIES_MAX = 400;
 
-/** While what was left is moved, its file may be so many times as full: else the first commit after a crash could wait for all of it. */
+/**
+ * While a recovered WAL is being checkpointed, its file may exceed `fileBytesMax` by this factor. Otherwise the first
+ * commit after a crash could wait for that whole checkpoint.
+ */
 const LEFT_RATIO = 4 / 3;
 
 const KEYS_END: Key = '\u0100';
 
-/** ms until what is logged is moved, however little it is. `relaxed` has it on the disk only then. */
+/**
+ * The delay before logged data is checkpointed, however little there is. With `relaxed`, the data is not synced before
+ * then.
+ */
 const MOVE_MS = { strict: 10_000, relaxed: 1_000 } as const;
 
-/** So many times as long more of each turn, when there is as much again to be moved. */
+/** How much a checkpoint's time per turn grows, in multiples of `turnMs`, when another full checkpoint is waiting. */
 const MOVE_HASTE = 2;
 
-/** To keep an entry in the tree takes more than its bytes. */
+/** Estimated LMDB space per byte of entries. */
 const TREE_RATIO = 1.5;
 
 /** Batches that become durable together. All their commits return `promise`. */
@@ -106,24 +133,24 @@ export class LoggedStorage implements Storage {
   readonly #pace: LogPace;
   #open = new Pending();
   #openBytes = 0;
-  /** For batches, of which two are under way at most, and for what is logged. */
+  /** Pools of layers for batches (at most two are in flight) and for logged entries. */
   readonly #spares = { batch: new SpareLayers(2), logged: new SpareLayers(1) };
   #queued: Group | undefined;
   #writing: Group | undefined;
-  /** Durable and not in the tree, the newest last. Only the newest one changes; snapshots have the others. */
+  /** Durable but not yet in LMDB, newest last. Only the newest layer changes. Snapshots share the others. */
   #logged: Pending[] = [];
   #loggedBytes = 0;
   #loggedCount = 0;
-  /** Written to the tree at this moment. */
+  /** The layers that the running checkpoint is writing to LMDB. */
   #moving: readonly Pending[] = [];
   #move: Promise<void> | undefined;
-  /** Set as long as something is logged. */
+  /** Set while logged data is waiting for a checkpoint. */
   #timer: Timer | undefined;
   #isDue = false;
   #log: WriteLog | undefined;
-  /** The tree has this frame, and all before it. */
+  /** LMDB contains this frame and all earlier ones. */
   #has = 0;
-  /** The last frame that the writer before has left. */
+  /** The last frame that the previous writer left. */
   #leftLast = 0;
   #commitCount = 0;
   #failure: HearsayError | undefined;
@@ -132,10 +159,10 @@ export class LoggedStorage implements Storage {
   readonly damage = new Promise<HearsayError>((resolve) => (this.#tellCorruption = resolve));
   readonly refuseDamaged: () => void;
 
-  /** undefined: there were records when the store was opened, or too many came since. */
+  /** Undefined if the store was not empty when it was opened, or if the filter is full. */
   #new: NewRows | undefined;
 
-  /** Takes over the tree and the files, as `takeOver` has left them. */
+  /** Takes ownership of `tree` and `files`, which `takeOver` must have prepared. */
   constructor(tree: Tree, files: LogFiles, { left, ...settings }: LoggedSettings) {
     this.#tree = tree;
     this.#files = files;
@@ -150,7 +177,7 @@ export class LoggedStorage implements Storage {
     else if (isEmpty(tree)) this.#new = new NewRows();
   }
 
-  /** ⚑ log-first: in the same file, since the tree may lack frames of both. */
+  /** ⚑ log-first: appends to the same file, because both files may hold frames that are not checkpointed. */
   #goOnWith(left: LeftLog): void {
     this.#log = new WriteLog(this.#files, this.#settings.isRelaxed, left);
     this.#has = left.has;
@@ -192,11 +219,11 @@ export class LoggedStorage implements Storage {
     return layers.length === 0 ? snapshot : new SnapshotWithLog(snapshot, layers);
   }
 
-  /** What is logged, as layers that do not change any more. */
+  /** Returns the logged entries as immutable layers. */
   #freeze(): readonly Pending[] {
     const layers = this.#logged;
     if ((layers.at(-1)?.size ?? 0) === 0) return layers.slice(0, -1);
-    // However many snapshots are made, there are few layers to look through: each is more than twice as large as the next.
+    // Merge until each layer is more than twice as large as the next, so that many snapshots still leave few layers.
     for (let [older, newer] = layers.slice(-2); newer !== undefined; [older, newer] = layers.slice(-2)) {
       if (older === undefined || older.size > 2 * newer.size) break;
       layers.splice(-2, 2, joined(older, newer));
@@ -235,7 +262,7 @@ export class LoggedStorage implements Storage {
     return group?.promise ?? Promise.resolve();
   }
 
-  /** Moves the open batch into the queue, and wakes the queue when it sleeps. */
+  /** Adds the open batch to the queue, and starts writing if the queue is idle. */
   #enqueue(): Group {
     const group = (this.#queued ??= newGroup(this.#open));
     if (group.entries !== this.#open) {
@@ -249,12 +276,12 @@ export class LoggedStorage implements Storage {
     return group;
   }
 
-  /** Makes the next group durable, when there is one, none is under way, and the log has room. */
+  /** Writes the queued group, unless another group is being written or the WAL is full. */
   #writeNext(): void {
     const group = this.#queued;
     if (group === undefined || this.#writing !== undefined) return;
     const isLarge = this.#isLarge(group);
-    // What was logged before it comes first.
+    // Everything logged earlier must reach LMDB first.
     if (isLarge && !this.#isInTree) return void this.#turn();
     if (!isLarge && !this.#hasRoomFor(group) && !this.#turn()) return;
     this.#queued = undefined;
@@ -268,7 +295,7 @@ export class LoggedStorage implements Storage {
     }
   }
 
-  /** In the file that is written. An empty one takes any. */
+  /** Whether the group fits in the current WAL file. An empty file accepts a group of any size. */
   #hasRoomFor({ entries, bytes }: Group): boolean {
     const { fileBytesMax, fileEntriesMax } = this.#pace;
     const fileBytes = this.#log?.bytes ?? 0;
@@ -276,13 +303,13 @@ export class LoggedStorage implements Storage {
     return fileBytes === 0 || (fileBytes + bytes <= bytesMax && this.#loggedCount + entries.size <= fileEntriesMax);
   }
 
-  /** With `relaxed` nobody waits for the disk, and the tree would have him do so. */
+  /** Never true with `relaxed`: a direct commit waits for the disk, and a relaxed commit must not. */
   #isLarge({ entries, bytes }: Group): boolean {
     const { largeBytes, largeEntryBytes } = this.#pace;
     return !this.#settings.isRelaxed && bytes >= largeBytes && bytes >= largeEntryBytes * entries.size;
   }
 
-  /** The tree has all that was logged. */
+  /** Whether everything logged has been checkpointed. */
   get #isInTree(): boolean {
     return this.#log === undefined || this.#log.last === this.#has;
   }
@@ -296,7 +323,7 @@ export class LoggedStorage implements Storage {
     return isFew ? this.#tree.write(entries.lent()) : this.#begin(entries);
   }
 
-  /** The commit with which the log begins is in the tree itself: from it on the tree says that it lacks something. */
+  /** Starts the WAL. This commit still goes to LMDB, together with the note that says a WAL exists. */
   async #begin(entries: Pending): Promise<void> {
     const log = new WriteLog(this.#files, this.#settings.isRelaxed);
     await this.#files.open();
@@ -313,7 +340,7 @@ export class LoggedStorage implements Storage {
     this.#writeNext();
   }
 
-  /** The log has it, and the tree has not. */
+  /** Keeps a logged group in memory until it is checkpointed. */
   #keep({ entries, bytes }: Group): void {
     this.#loggedBytes += bytes;
     this.#loggedCount += entries.size;
@@ -325,25 +352,26 @@ export class LoggedStorage implements Storage {
     this.#turnWhenDue();
   }
 
-  // ---------------------------------------------------------------- into the tree
+  // ---------------------------------------------------------------- checkpoints
 
   #due(): void {
     this.#isDue = true;
     this.#turnWhenDue();
   }
 
-  /** While a frame is being written, the files stay as they are. */
+  /** Never switches files while a frame is being written. */
   #turnWhenDue(): void {
     if (this.#writing === undefined && (this.#isDue || this.#loggedShare >= 1)) this.#turn();
   }
 
-  /** What is logged, of what is moved at once. */
+  /** The amount of logged data, as a fraction of a full checkpoint. */
   get #loggedShare(): number {
     return Math.max(this.#loggedBytes / this.#pace.moveBytes, (2 * this.#loggedCount) / this.#pace.fileEntriesMax);
   }
 
   /**
-   * Begins to move what is logged, so that the log goes on in its other file. False: that one is still needed. `isEnd`: the tree will have everything.
+   * Switches the WAL to its other file and starts a checkpoint. Returns false if the other file is still needed.
+   * `isEnd` marks the final checkpoint, after which no WAL is needed.
    */
   #turn(isEnd = false): boolean {
     if (this.#move !== undefined || this.#failure !== undefined || this.#log === undefined) return false;
@@ -351,7 +379,7 @@ export class LoggedStorage implements Storage {
     return true;
   }
 
-  /** `synced`: the last frame of what is logged, once that is on the disk. */
+  /** `synced` resolves with the number of the last logged frame once that frame is on disk. */
   #beginMove(log: WriteLog, synced: Promise<number>, isEnd: boolean): void {
     clearTimeout(this.#timer);
     this.#timer = undefined;
@@ -373,13 +401,13 @@ export class LoggedStorage implements Storage {
     const last = await synced;
     const done = isEnd ? null : log.note(last, last);
     const { sliceEntries, turnMs } = this.#pace;
-    // What comes meanwhile is in memory as well: the more there is, the less do others have their turns.
+    // New commits accumulate in memory meanwhile. The more there are, the more of each turn the checkpoint takes.
     const ofTurn = (): number => turnMs * (1 + MOVE_HASTE * this.#loggedShare);
     await moveInto(this.#tree, this.#moving, log.note(this.#has, last), done, sliceEntries, ofTurn);
     this.#has = last;
   }
 
-  // ---------------------------------------------------------------- the end
+  // ---------------------------------------------------------------- failure and closing
 
   abandon(error: HearsayError): void {
     this.#fail(error);
@@ -408,7 +436,7 @@ export class LoggedStorage implements Storage {
   }
 
   async #close(): Promise<void> {
-    // This much runs while `#closing` is still unset, so that the last commit is not refused.
+    // This runs before `#closing` is set, so the last commit is not rejected.
     const committed = this.#failure === undefined ? this.commit() : undefined;
     try {
       await committed;
@@ -423,10 +451,10 @@ export class LoggedStorage implements Storage {
     }
   }
 
-  /** The tree has everything, and says so. Only then the log goes. */
+  /** Runs the final checkpoint, and deletes the WAL only after LMDB has recorded it. */
   async #drain(): Promise<void> {
     if (this.#log === undefined) return;
-    // One may begin as another ends.
+    // A checkpoint may start as another one ends.
     while (this.#failure === undefined && this.#move !== undefined) await this.#move;
     this.#turn(true);
     await this.#move;
@@ -454,7 +482,7 @@ function isEmpty(tree: Tree): boolean {
     for (const _ of tree.range('', KEYS_END, { limit: 1 })) return false;
     return true;
   } catch {
-    // What is damaged is not empty. Who reads it next is told.
+    // A corrupt store is not empty. The next read reports the error.
     return false;
   }
 }

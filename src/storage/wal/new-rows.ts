@@ -1,30 +1,31 @@
 /**
- * Which records, and which groups of the dot index, a store has not got, where it was empty when it was opened: a Bloom filter of all that were written since.
+ * A Bloom filter of the records and dot-index groups written to a store that was empty when it was opened.
  *
- * Who writes a record reads first what it replaces. In a store that is being filled that is mostly nothing, and to find that out took a
- * sixth of the time: each layer of the log was asked, and LMDB walked down its tree.
+ * Every write first reads the record that it replaces. While a store is being filled, that record rarely exists, and
+ * finding that out means searching every WAL layer and then LMDB. The filter skips the search.
  *
- * Always true: of a key that was written it never says that it is new. Of one in a hundred others it does not say so either; of more, the more
- * there are, so that beyond `KEYS_MAX` it is not worth asking.
+ * Invariant: a key that was written is never reported as new. About 1% of unwritten keys are not reported as new
+ * either. That rate grows with the number of keys, so the filter is dropped beyond `KEYS_MAX`.
  *
- * Source: Putze, Sanders, Singler, *Cache-, hash- and space-efficient Bloom filters* (2007), §3: all bits of a key lie in one line of the cache.
+ * Source: Putze, Sanders, Singler, *Cache-, hash- and space-efficient Bloom filters* (2007), §3. All bits of a key are
+ * in one cache line.
  */
 import type { Key } from '../../../crdts/store.ts';
 import { hashOfKey, mixed } from './key-hash.ts';
 
-/** Of 64 bytes: a megabyte in all. */
+/** Blocks of 64 bytes, 1 MiB in total. */
 const BLOCKS = 2 ** 14;
 const WORDS_A_BLOCK = 16;
-/** Then one in ten is taken for one that is there. */
+/** At this many keys, the false positive rate is 10%. */
 const KEYS_MAX = 1_500_000;
 
-/** What their keys begin with (src/sync/key-spaces.ts). */
+/** The first byte of their keys (src/sync/key-spaces.ts). */
 const [RECORDS, GROUPS] = ['r'.charCodeAt(0), 'i'.charCodeAt(0)];
 
 export class NewRows {
   readonly #bits = new Int32Array(BLOCKS * WORDS_A_BLOCK);
   #count = 0;
-  /** Of the key that was looked at last. */
+  /** The bit positions of the last key looked up. */
   #block = 0;
   #first = 0;
   #second = 0;
@@ -40,7 +41,7 @@ export class NewRows {
     this.#second = hash;
   }
 
-  /** Whether the key is that of a record or a group, and was never written. */
+  /** Returns true only for the key of a record or group that was never written. */
   has(key: Key): boolean {
     const letter = key.charCodeAt(0);
     if (letter !== RECORDS && letter !== GROUPS) return false;
@@ -57,7 +58,7 @@ export class NewRows {
     );
   }
 
-  /** The key was written. */
+  /** Records that the key was written. */
   add(key: Key): void {
     if (!this.has(key)) return;
     this.#count++;

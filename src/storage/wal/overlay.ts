@@ -1,21 +1,22 @@
 /**
- * Reading through writes that are not in the database yet: an ordered store of newer entries laid over older ones.
+ * Merges newer entries that are not in the database yet with the older entries below them.
  *
- * A newer entry hides the older one under its key; a deletion is a *tombstone*, an entry that hides and is then dropped.
- * Example, tombstone = ×: `a1 c×` over `a0 b0 c0` reads `a1 b0`.
+ * A newer entry hides the older entry with the same key. A deletion is a *tombstone*: it hides the older entry and is
+ * then dropped from the result. For example, with × as the tombstone, `a1 c×` over `a0 b0 c0` reads as `a1 b0`.
  *
- * Always lazy: nothing is read before it is asked for, and leaving the loop closes every source. Where the older source says that something
- * between two keys cannot be read (`PageDamaged`), the newer entries up to the far one come first, so that one may read on behind it.
+ * Iteration is lazy, and leaving the loop closes every source. If the older source reports an unreadable key range
+ * (`PageDamaged`), the newer entries up to the end of that range are yielded before the error is thrown. The caller can
+ * then resume after the range.
  */
 import { HearsayError } from '../../../crdts/error.ts';
 import type { Key } from '../../../crdts/store.ts';
 
 export type Entry = readonly [Key, Uint8Array];
 
-/** The value of a deleted key; told from an empty value by identity. */
+/** The value of a deleted key. Compare by identity to distinguish it from an empty value. */
 export const TOMBSTONE = new Uint8Array(0);
 
-/** Both sources in one, in the order of both (descending with `reverse`); under one key only the newer entry. */
+/** Merges two sorted sources (descending if `reverse`). If both have a key, only the newer entry is yielded. */
 export function* overlaid(newer: Iterable<Entry>, older: Iterable<Entry>, reverse: boolean): Generator<Entry, void> {
   const upper = newer[Symbol.iterator]();
   const lower = older[Symbol.iterator]();
@@ -51,7 +52,7 @@ export function* overlaid(newer: Iterable<Entry>, older: Iterable<Entry>, revers
   }
 }
 
-/** Whether the key comes after what cannot be read. Where it is not known what that is, everything does. */
+/** Whether the key comes after the unreadable range. Always true if that range is unknown. */
 function isBehind({ facts: { start, end } }: HearsayError, key: Key, reverse: boolean): boolean {
   if (typeof start !== 'string' || typeof end !== 'string') return true;
   return reverse ? key < start : key >= end;

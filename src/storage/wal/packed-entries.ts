@@ -1,11 +1,11 @@
 /**
- * Entries one behind the other in one piece of memory, as a frame of the log has them (log-frames.ts):
+ * Entries stored consecutively in one buffer, in the format of a write-ahead log frame (log-frames.ts):
  *
- *     bytes of the key  bytes of the value + 1; 0: a deletion  key  value
- *     2                 4
+ *     key length  value length + 1 (0 for a deletion)  key  value
+ *     2           4
  *
- * An entry is known by where it begins. As a string, an array and a place in a Map it takes several times the memory, and the garbage collector
- * copies each of them twice.
+ * An entry is identified by its offset. A string, an array and a Map slot per entry would take several times the
+ * memory, and the garbage collector would copy each of them twice.
  */
 import type { Key } from '../../../crdts/store.ts';
 import { hashOfKeyIn } from './key-hash.ts';
@@ -13,19 +13,19 @@ import { TOMBSTONE } from './overlay.ts';
 
 const HEAD_BYTES = 6;
 const ROOM_BYTES_MIN = 4_096;
-/** Up to here the memory grows fourfold, since what is not written yet costs nothing; then by half. */
+/** Up to this size the buffer grows fourfold, because untouched memory costs nothing. Beyond it, it grows by half. */
 const FOURFOLD_BYTES_MAX = 8 * 2 ** 20;
 
-/** Two methods that every Buffer has had since Node 0.x, and the types do not know. */
+/** Two methods that Buffer has had since Node 0.x but that its type declarations omit. */
 export interface NodeBuffer extends Uint8Array {
   latin1Write(text: string, offset: number, length: number): number;
   latin1Slice(start: number, end: number): string;
 }
 
-/** Of a shorter key, a loop is done before a call into Node has begun. */
+/** For shorter keys, a loop is faster than a native call. */
 const LONG_KEY_BYTES_MIN = 48;
 
-/** `target` has room for it. Returns where it ends. */
+/** Writes the key and returns its end offset. `target` must have room for it. */
 export function writeKey(key: Key, target: NodeBuffer, start: number): number {
   const { length } = key;
   if (length >= LONG_KEY_BYTES_MIN) target.latin1Write(key, start, length);
@@ -41,12 +41,12 @@ export class PackedEntries {
   #view = new DataView(this.#memory);
   #length = 0;
 
-  /** Bytes of all entries. */
+  /** The total size of all entries, in bytes. */
   get length(): number {
     return this.#length;
   }
 
-  /** Returns where so many bytes more begin. */
+  /** Reserves `count` more bytes and returns their offset. */
   #extend(count: number): number {
     const at = this.#length;
     const room = this.#bytes.length;
@@ -61,7 +61,7 @@ export class PackedEntries {
     return at;
   }
 
-  /** Copies both. Returns where the entry begins. */
+  /** Copies the key and the value. Returns the entry's offset. */
   add(key: Key, value: Uint8Array): number {
     const at = this.#extend(HEAD_BYTES + key.length + value.length);
     this.#view.setUint16(at, key.length, true);
@@ -70,26 +70,26 @@ export class PackedEntries {
     return at;
   }
 
-  /** Copies whole entries. Returns where the first one begins. */
+  /** Copies packed entries. Returns the offset of the first. */
   addPacked(bytes: Uint8Array): number {
     const at = this.#extend(bytes.length);
     this.#bytes.set(bytes, at);
     return at;
   }
 
-  /** Moves an entry towards the beginning, over what is not needed any more. Returns where it ends. */
+  /** Moves an entry to a lower offset, overwriting waste. Returns its new end offset. */
   move(at: number, to: number): number {
     const size = this.sizeAt(at);
     if (to < at) this.#bytes.copyWithin(to, at, at + size);
     return to + size;
   }
 
-  /** Drops what lies behind: views of it will show anything. */
+  /** Truncates to `length`. Views of the dropped bytes become invalid. */
   cut(length: number): void {
     this.#length = length;
   }
 
-  /** A view of all of them. */
+  /** Returns a view of all entries. */
   bytes(): Uint8Array {
     return new Uint8Array(this.#memory, 0, this.#length);
   }
@@ -110,13 +110,13 @@ export class PackedEntries {
     return hashOfKeyIn(this.#bytes, at + HEAD_BYTES, at + HEAD_BYTES + this.#keyBytesAt(at));
   }
 
-  /** A view, or `TOMBSTONE`. */
+  /** Returns a view of the value, or `TOMBSTONE`. */
   valueAt(at: number): Uint8Array {
     const length = this.#view.getUint32(at + 2, true) - 1;
     return length < 0 ? TOMBSTONE : new Uint8Array(this.#memory, at + HEAD_BYTES + this.#keyBytesAt(at), length);
   }
 
-  /** Below 0: the key at `at` comes before `key`, which may be any bound of a range; 0: they are equal. */
+  /** Negative if the key at `at` sorts before `key`, 0 if they are equal. `key` may be any range bound. */
   compareWith(at: number, key: Key): number {
     const bytes = this.#bytes;
     const length = this.#keyBytesAt(at);
@@ -128,7 +128,7 @@ export class PackedEntries {
     return length - key.length;
   }
 
-  /** The same of the keys of two entries. */
+  /** Compares the keys of two entries in the same way. */
   compare(left: number, right: number): number {
     const view = this.#view;
     const leftLength = view.getUint16(left, true);

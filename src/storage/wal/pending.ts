@@ -1,12 +1,12 @@
 /**
- * Writes on their way to the tree: one layer of what reads look through (overlay.ts). It has no object for an entry, however many there are.
+ * One layer of writes that are not in LMDB yet (see overlay.ts). It is a hash table that allocates no object per entry.
  *
  *     hash of the key ─▶ slots: hash and number ─▶ places, by number ─▶ the entries, packed (packed-entries.ts)
  *
- * A key that is written again keeps its number, and gets a new place at the end; the old one is waste until `pack`. Keys are put in order
- * only as far as a range, `prepare` or the way to the tree needs it (key-order.ts).
+ * A key that is written again keeps its number, and its new entry is appended. The old entry is wasted space until
+ * `pack`. Keys are sorted lazily, as far as a range, `prepare` or a checkpoint needs (key-order.ts).
  *
- * Always true: at most half of the slots are taken; a key is in the first one from that of its hash on which was free.
+ * Invariant: at most half of the slots are in use. Collisions are resolved by linear probing.
  */
 import { copyOf } from '../../../crdts/bytes.ts';
 import type { Key, RangeOptions } from '../../../crdts/store.ts';
@@ -17,40 +17,40 @@ import { PackedEntries } from './packed-entries.ts';
 
 const KEYS_END: Key = '\u0100';
 const KEYS_MIN = 16;
-/** Or as much as is no waste, where that is more. */
+/** The layer is packed when its waste exceeds both this limit and the size of its live entries. */
 const WASTE_BYTES_MAX = 8 * 2 ** 20;
 /** Two slots of two numbers. */
 const SLOT_WORDS_A_KEY = 4;
 
 export class Pending implements NumberedKeys {
   readonly #packed = new PackedEntries();
-  /** Two numbers each: the hash, and the key's number + 1; 0: it is free. */
+  /** Each slot is two numbers: the hash, and the key's number + 1 (0 if the slot is free). */
   #slots: Int32Array = new Int32Array(SLOT_WORDS_A_KEY * KEYS_MIN);
   #places: Int32Array = new Int32Array(KEYS_MIN);
   #hashes: Int32Array = new Int32Array(KEYS_MIN);
   #size = 0;
   #wasteBytes = 0;
   #order: KeyOrder | undefined;
-  /** Ranges that have not ended, and those who `keep` it. */
+  /** The number of unfinished ranges plus the number of `keep` calls. */
   #readerCount = 0;
 
   get size(): number {
     return this.#size;
   }
 
-  /** Of its entries, waste too. */
+  /** The size of all entries, including waste. */
   get bytes(): number {
     return this.#packed.length;
   }
 
-  /** A copy, or `TOMBSTONE`. */
+  /** Returns a copy of the value, `TOMBSTONE`, or undefined if the key is not in this layer. */
   get(key: Key): Uint8Array | undefined {
     if (this.#size === 0) return undefined;
     const taken = this.#slots[this.#slotOf(hashOfKey(key), key) + 1] as number;
     return taken === 0 ? undefined : own(this.#packed.valueAt(this.#placeOf(taken - 1)));
   }
 
-  /** Copies both. */
+  /** Copies the key and the value. */
   put(key: Key, value: Uint8Array): void {
     this.#enter(hashOfKey(key), this.#packed.add(key, value));
     this.#limitWaste();
@@ -63,7 +63,7 @@ export class Pending implements NumberedKeys {
     this.#limitWaste();
   }
 
-  /** Copies what `pack` gave. */
+  /** Copies entries in the format that `pack` returns. */
   putPacked(bytes: Uint8Array): void {
     const packed = this.#packed;
     for (let at = packed.addPacked(bytes); at < packed.length; at += packed.sizeAt(at))
@@ -71,7 +71,7 @@ export class Pending implements NumberedKeys {
     this.#limitWaste();
   }
 
-  /** One batch, or one message of a peer, may change a record of a megabyte ten thousand times. */
+  /** Needed because one batch, or one message from a peer, may rewrite a 1 MB record 10,000 times. */
   #limitWaste(): void {
     if (this.#wasteBytes > WASTE_BYTES_MAX && this.#wasteBytes > this.bytes / 2) this.pack();
   }
@@ -80,7 +80,10 @@ export class Pending implements NumberedKeys {
     return this.#places[number] as number;
   }
 
-  /** The slot that has the key, or is free for it. `key`: itself, or the place of an entry that has it. */
+  /**
+   * Returns the slot that holds the key, or the free slot for it. `key` is a key, or the offset of an entry with that
+   * key.
+   */
   #slotOf(hash: number, key: Key | number): number {
     const slots = this.#slots;
     const mask = slots.length - 2;
@@ -121,7 +124,7 @@ export class Pending implements NumberedKeys {
     }
   }
 
-  /** Each entry once, as a frame has them: a view, until the next change. */
+  /** Removes waste and returns the entries in frame format. The result is a view, valid until the next change. */
   pack(): Uint8Array {
     if (this.#wasteBytes > 0) {
       const numbers = Array.from(this.#places.subarray(0, this.#size).keys());
@@ -137,18 +140,21 @@ export class Pending implements NumberedKeys {
     return this.#packed.bytes();
   }
 
-  /** It is never cleared. */
+  /** Prevents the layer from ever being cleared. */
   keep(): void {
     this.#readerCount++;
   }
 
-  /** Empties it, so that its memory is used again. False: somebody may still read it, and it stays as it is. */
+  /**
+   * Empties the layer so that its memory can be reused. Returns false, and changes nothing, if it may still have
+   * readers.
+   */
   tryClear(): boolean {
     if (this.#readerCount > 0) return false;
     this.#order = undefined;
     const slots = this.#slots;
     const mask = slots.length - 2;
-    // Not all slots: a few keys may be where many were before.
+    // Clear only the used slots: a large table may hold just a few keys.
     for (let i = 0; i < this.#size; i++)
       for (let at = (this.#hashes[i] as number) & mask; slots[at + 1] !== 0; at = (at + 2) & mask) slots[at + 1] = 0;
     this.#packed.cut(0);
@@ -157,7 +163,7 @@ export class Pending implements NumberedKeys {
     return true;
   }
 
-  // ---------------------------------------------------------------- in order
+  // ---------------------------------------------------------------- ordered access
 
   compare(left: number, right: number): number {
     return this.#packed.compare(this.#placeOf(left), this.#placeOf(right));
@@ -171,12 +177,12 @@ export class Pending implements NumberedKeys {
     return (this.#order ??= new KeyOrder(this));
   }
 
-  /** As that of `KeyOrder`. */
+  /** See `KeyOrder.prepare`. */
   prepare(): void {
     this.#ordered.prepare();
   }
 
-  /** All of them in order. Values are views, good until the next change or `pack`. */
+  /** Returns all entries in key order. Values are views, valid until the next change or `pack`. */
   lent(): Iterable<Entry> {
     return this.#entries(this.#ordered.range('', KEYS_END, false), false);
   }
@@ -184,7 +190,7 @@ export class Pending implements NumberedKeys {
   /** Values are copies. */
   range(start: Key, end: Key, { reverse = false }: Pick<RangeOptions, 'reverse'> = {}): Iterable<Entry> {
     if (start >= end) return [];
-    // Now, and not in the generator, which runs only once it is read.
+    // Counted here because the generator does not run until it is iterated.
     this.#readerCount++;
     return this.#entries(this.#ordered.range(start, end, reverse), true);
   }
@@ -203,7 +209,7 @@ export class Pending implements NumberedKeys {
   }
 }
 
-/** A view would keep the whole layer in memory, and change when that is used again. */
+/** A view would keep the whole layer in memory, and would change when the layer is reused. */
 const own = (value: Uint8Array): Uint8Array => (value === TOMBSTONE ? value : copyOf(value));
 
 function doubled(numbers: Int32Array): Int32Array {

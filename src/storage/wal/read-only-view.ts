@@ -1,12 +1,13 @@
 /**
- * A store that is looked into where it lies, whether or not somebody writes it: log and tree as one state.
+ * Reads a store in place, even while another process writes it. It combines the write-ahead log (WAL) and LMDB into one
+ * consistent state:
  *
- *     1. the log's files are read        all that was durable by now is in them, or in the tree
- *     2. the tree, of one instant        it says which frames it lacks, and of which it may have a half
- *     3. those frames are laid over it
+ *     1. read the WAL files         everything durable so far is in them or in LMDB
+ *     2. take an LMDB snapshot      its note says which frames it lacks, and which it may have in part
+ *     3. overlay those frames
  *
- * ⚑ half-moved: one that is missing then was written over between 1 and 2, or began to be moved there, and all is read once more. What is damaged is
- * missing again.
+ * ⚑ half-moved: a needed frame can be missing because the writer overwrote it, or began to checkpoint it, between steps
+ * 1 and 2. The reader then starts again. If the same frame is missing twice in a row, the WAL is corrupt.
  */
 import type { HearsayError } from '../../../crdts/error.ts';
 import type { Key, RangeOptions } from '../../../crdts/store.ts';
@@ -21,10 +22,10 @@ import { storageClosed, storageReadOnly } from '../refusals.ts';
 import { corruptLogError, logMissing } from '../storage-errors.ts';
 import type { Tree } from './tree.ts';
 
-/** It may have begun since. */
+/** Stands in for missing files. The writer may have started the WAL after step 1. */
 const NO_LOG = { entries: new Pending(), lost: 0 };
 
-/** Throws `PageDamaged` where the log is damaged, `StorageTorn` where it is not there, and as the tree does. */
+/** Throws `PageDamaged` if the WAL is corrupt, `StorageTorn` if it is missing, and any error from LMDB. */
 export function snapshotOf(dir: string, tree: Tree, files: Pick<LogFiles, 'read'>): Snapshot {
   for (let lostBefore: number | null = null; ; ) {
     const read = files.read();
@@ -50,13 +51,13 @@ export class ReadOnlyView implements Storage {
   readonly #dir: string;
   readonly #tree: Tree;
   readonly #files: LogFiles;
-  /** What is read in this turn of the event loop. */
+  /** The snapshot for reads in the current turn of the event loop. */
   #now: Snapshot | undefined;
   #isClosed = false;
   readonly refuseDamaged: () => void;
   readonly damage: Promise<HearsayError>;
 
-  /** Takes over the tree. */
+  /** Takes ownership of `tree`. */
   constructor(dir: string, tree: Tree, files: LogFiles) {
     this.#dir = dir;
     this.#tree = tree;

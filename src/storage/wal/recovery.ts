@@ -1,12 +1,13 @@
 /**
- * What a writer left in the log when he was killed, or his machine stopped. The next one reads it into memory and goes on behind its last frame;
- * it is moved into the tree while the store is in use. To move it first takes seconds, and more the larger the tree is.
+ * Crash recovery for the write-ahead log (WAL). The next writer loads the remaining frames into memory and appends
+ * after the last one. It checkpoints them while the store is in use, because doing so first takes seconds, and longer
+ * for a larger store.
  *
- * ⚑ log-first: before that, all that lies behind the last frame is cut off, and the rest synced. Else a frame that was left out could be made whole by
- * a torn one of the same number.
+ * ⚑ log-first: before the writer appends, everything after the last frame is truncated and the rest is synced.
+ * Otherwise a torn new frame could complete a discarded frame with the same number.
  *
- * Weakness: where a power cut has left a gap in a `relaxed` log, it is moved first. Who looks in from outside may have read the frames behind the gap,
- * so their numbers are not used again.
+ * Limitation: if a power cut left a gap in a `relaxed` WAL, recovery checkpoints before the store opens. A read-only
+ * view may have seen the frames after the gap, so their numbers must not be reused.
  */
 import type { LogFiles } from './log-files.ts';
 import { type Logged, type LogNote, readLogged } from './log-frames.ts';
@@ -16,14 +17,14 @@ import { corruptLogError, logMissing } from '../storage-errors.ts';
 import type { Tree } from './tree.ts';
 import type { LogEnd } from './write-log.ts';
 
-/** A log to go on with. */
+/** A recovered WAL that the next writer continues. */
 export interface LeftLog extends LogEnd {
-  /** The tree has this frame; `entries` are those of the later ones. */
+  /** LMDB contains the frames up to this one. `entries` holds the later ones. */
   readonly has: number;
   readonly entries: Pending;
 }
 
-/** What it has of the log; null: all there is. */
+/** Returns the checkpoint position, or null if no WAL is needed. */
 export function noteOf(tree: Tree): LogNote | null {
   const snapshot = tree.snapshot();
   try {
@@ -34,8 +35,8 @@ export function noteOf(tree: Tree): LogNote | null {
 }
 
 /**
- * undefined: the tree has everything. `files` are the caller's to close, also after a throw.
- * Throws `PageDamaged`, `StorageTorn`, and as the tree does; nothing is lost by it.
+ * Recovers the previous writer's WAL. Returns undefined if LMDB has everything. The caller must close `files`, even
+ * after an error. Throws `PageDamaged`, `StorageTorn` and any error from LMDB. An error loses no data.
  */
 export async function takeOver(dir: string, tree: Tree, files: LogFiles): Promise<LeftLog | undefined> {
   const note = noteOf(tree);
@@ -49,13 +50,13 @@ export async function takeOver(dir: string, tree: Tree, files: LogFiles): Promis
   await files.open();
   for (const turn of [0, 1] as const) await files.cut(turn, ends[turn]?.end ?? 0);
   await syncBoth(files);
-  // ⚑ old-builds: the tree has the format of this build before the log has a frame of it.
+  // ⚑ old-builds: LMDB must carry this build's format version before this build writes a frame.
   await tree.write([], note);
   const turn = ends[0]?.number === last ? 0 : 1;
   return { run: note.run, has: note.has, entries, last, turn, at: ends[turn]?.end ?? 0 };
 }
 
-/** Afterwards the tree has everything, and there is no log. Throws as `takeOver` does. */
+/** Checkpoints the whole WAL and deletes it. Throws the same errors as `takeOver`. */
 export async function recover(dir: string, tree: Tree, files: LogFiles, sliceEntries?: number): Promise<void> {
   const note = noteOf(tree);
   if (note !== null) await empty(tree, files, note, readWhole(dir, note, files), sliceEntries);
@@ -80,5 +81,5 @@ async function empty(tree: Tree, files: LogFiles, note: LogNote, logged: Logged,
   await files.remove();
 }
 
-/** ⚑ log-first: what a writer left who was killed may be on no disk yet. */
+/** ⚑ log-first: the writes of a killed process may not have reached the disk yet. */
 const syncBoth = (files: LogFiles): Promise<unknown> => Promise.all([files.sync(0), files.sync(1)]);

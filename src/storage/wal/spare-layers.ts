@@ -1,11 +1,11 @@
 /**
- * Layers that have done their work, kept to be used again: to get new memory from the system takes longer than to fill it, and much of it
- * sets the garbage collector going.
+ * A pool of used layers. Allocating new memory takes longer than filling it, and large allocations trigger garbage
+ * collection.
  */
 import { idle, type Timer } from '../../system/timers.ts';
 import { Pending } from './pending.ts';
 
-/** At most: a store at rest has none. */
+/** The longest time that a layer is pooled, so that an idle store holds none. */
 const KEPT_MS = 2_000;
 
 export class SpareLayers {
@@ -17,12 +17,12 @@ export class SpareLayers {
     this.#countMax = countMax;
   }
 
-  /** An empty one. */
+  /** Returns an empty layer. */
   take(): Pending {
     return this.#layers.pop() ?? new Pending();
   }
 
-  /** The caller is done with it. One that others still read is left to them. */
+  /** Returns a layer to the pool. A layer that still has readers is not reused. */
   give(layer: Pending): void {
     if (this.#layers.length === this.#countMax || !layer.tryClear()) return;
     this.#layers.push(layer);

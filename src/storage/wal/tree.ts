@@ -1,5 +1,6 @@
 /**
- * What the log asks of the tree behind it, where everything comes to lie in order of its keys: LMDB, or in a test a disk that loses its power.
+ * The interface of the ordered store behind the write-ahead log (WAL). LMDB implements it. Tests substitute a disk that
+ * can lose power.
  */
 import type { HearsayError } from '../../../crdts/error.ts';
 import type { OrderedStore } from '../../../crdts/store.ts';
@@ -9,26 +10,26 @@ import type { Entry } from './overlay.ts';
 
 export interface Tree extends Pick<OrderedStore, 'get' | 'range'> {
   /**
-   * Writes all of them, or nothing, and resolves once they are on the disk, after all that was written before. A `TOMBSTONE` deletes. `note`: what it
-   * has of the log from then on; null: all there was. Rejects with what a commit fails with. The values must stay as they are until then,
-   * and no longer.
+   * Writes the entries atomically, after all earlier writes, and resolves once they are on disk. A `TOMBSTONE` value
+   * deletes its key. `note` is the new checkpoint position, or null if no WAL is needed any more. Rejects with the same
+   * errors as a commit. The values must not change until the promise settles.
    */
   write(entries: Iterable<Entry>, note?: LogNote | null): Promise<void>;
-  /** Throws `StorageFull` where so many bytes more are too many. */
+  /** Throws `StorageFull` if this many more bytes do not fit. */
   refuseFull(bytes: number): void;
-  /** What is on the disk now, and stays as it is. */
+  /** Returns an immutable view of what is on disk. */
   snapshot(): TreeSnapshot;
-  /** As that of `Storage`. */
+  /** See `Storage.refuseDamaged`. */
   refuseDamaged(): void;
-  /** Called once, in the middle of whatever came upon the damage. */
+  /** Called once, synchronously, by the operation that finds corruption. */
   whenCorrupt: (error: HearsayError) => void;
   /** Idempotent. */
   close(): Promise<void>;
 }
 
 export interface TreeSnapshot extends Snapshot {
-  /** What it has of the log; null: all there is. Throws `Malformed`. */
+  /** Returns the checkpoint position, or null if no WAL is needed. Throws `Malformed`. */
   note(): LogNote | null;
-  /** Throws what a read throws once it is closed, or has failed. */
+  /** Throws the error that a read would throw if the snapshot is closed or has failed. */
   refuseClosed(): void;
 }

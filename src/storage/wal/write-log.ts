@@ -1,22 +1,24 @@
 /**
- * The log that is written before the tree: a commit costs one append and one sync.
+ * Appends frames to the write-ahead log (WAL). A commit costs one append and one sync. The WAL alternates between two
+ * files:
  *
- *     file 0   1 2 3 4 5 ·turn·            11 12 13 …      written over once the tree has 1–5
- *     file 1             6 7 8 9 10 ·turn·                 while these are moved into the tree
+ *     file 0   1 2 3 4 5 ·turn·            11 12 13 …      overwritten once 1–5 are checkpointed
+ *     file 1             6 7 8 9 10 ·turn·                 written while 1–5 are being checkpointed
  *
- * It is cut only after a crash, and after its first round it does not grow: a file that keeps its size is synced in less time.
+ * The files are truncated only after a crash and stop growing after their first cycle, because a file whose size is
+ * unchanged syncs faster.
  *
- * Always true: one frame is being written, and the next one only once it is durable, so that a power cut can tear the last one alone. (`relaxed`:
- * nothing is synced but before a move, and a power cut may tear any since.)
+ * Invariant: a frame is written only after the previous one is durable, so a power cut can tear only the last frame.
+ * The exception is `relaxed`, which syncs only before a checkpoint. There a power cut may tear any frame written since.
  */
 import { randomBytes } from 'node:crypto';
 import { HEAD_BYTES, headOf, type LogNote, type Run } from './log-frames.ts';
 import type { LogFiles, Turn } from './log-files.ts';
 
-/** Where a log ends, all of which is on the disk. */
+/** The end position of a WAL that is completely on disk. */
 export interface LogEnd {
   readonly run: Run;
-  /** The last frame, its file, and where it ends there. */
+  /** The number of the last frame. `turn` is its file, and `at` the offset at which it ends. */
   readonly last: number;
   readonly turn: Turn;
   readonly at: number;
@@ -29,7 +31,7 @@ export class WriteLog {
   readonly #files: LogFiles;
   readonly #isRelaxed: boolean;
   #turn: Turn;
-  /** Where the next frame goes. */
+  /** The offset of the next frame. */
   #at: number;
   #last: number;
   #lastAt = 0;
@@ -52,7 +54,7 @@ export class WriteLog {
     return this.#last;
   }
 
-  /** Bytes of frames in the file that is written. */
+  /** Bytes of frames in the current file. */
   get bytes(): number {
     return this.#at;
   }
@@ -61,7 +63,10 @@ export class WriteLog {
     return { run: this.run, has, begun };
   }
 
-  /** Resolves once it is durable; undefined: it is. None other may be under way. After one that has failed, nothing more is to be written. */
+  /**
+   * Appends a frame and resolves once it is durable. Returns undefined if there is nothing to wait for. Only one append
+   * may be in flight, and none may follow a failed one.
+   */
   append(entries: Uint8Array): Promise<void> | undefined {
     const frame = [headOf({ run: this.run, number: ++this.#last, synced: this.#synced }, entries), entries];
     this.#lastAt = this.#at;
@@ -74,7 +79,7 @@ export class WriteLog {
   }
 
   async #finish(written: Promise<void> | undefined): Promise<void> {
-    // Not even a moment later: the disk would wait for the end of a turn that may be long.
+    // Avoid a needless await: it would delay the sync until the end of a turn that may be long.
     if (written !== undefined) await written;
     if (!this.#isRelaxed) {
       await this.#files.sync(this.#turn);
@@ -83,19 +88,22 @@ export class WriteLog {
     this.#isUnderWay = false;
   }
 
-  /** The frame that is under way, if one is, will be promised to nobody: as far as the disk still listens, it is not there at the next start. */
+  /**
+   * Invalidates the frame in flight, if any, because it will never be acknowledged. If the disk still accepts writes,
+   * recovery will not find the frame.
+   */
   forgetUnderWay(): void {
     if (!this.#isUnderWay) return;
     try {
       this.#files.write(this.#turn, [new Uint8Array(HEAD_BYTES)], this.#lastAt)?.catch(() => {});
     } catch {
-      // Whether it is there or not, it is whole.
+      // The frame may survive, but it is still recovered completely or not at all.
     }
   }
 
   /**
-   * The next frame goes to the other file, of which the tree has everything. ⚑ log-first: resolves once this one is on the disk, with the number of its last
-   * frame.
+   * Switches to the other file, which must be fully checkpointed. ⚑ log-first: resolves with the number of the last
+   * frame once the previous file is on disk.
    */
   async turn(): Promise<number> {
     const [turn, last] = [this.#turn, this.#last];
