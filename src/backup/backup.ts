@@ -1,15 +1,17 @@
 /**
- * Backups: a store at one instant, as a stream of bytes (src/backup/format.ts), while it goes on.
+ * Streams a backup (src/backup/format.ts) of a running store.
  *
- * All of it is read from one snapshot, so it is as consistent as after a crash at that moment, and nobody waits for it. It is
- * read in steps as its reader takes them: memory does not grow with the store, and the event loop gets its turns.
+ * A backup reads from one snapshot, so it is as consistent as the store would be after a crash at that moment, and it
+ * blocks no writer. It reads in small steps as the consumer pulls them. Memory use does not grow with the store, and
+ * the event loop is not blocked.
  *
  *     full          every record
- *     incremental   the records with an event that the earlier backup's clock lacks, and *alive*: which of the dots of that
- *                   clock are still held, so that what was deleted meanwhile is deleted at the restore too
+ *     incremental   the records with an event that the previous backup's clock lacks, and `alive`: the dots of that
+ *                   clock that the store still holds, so that a restore also applies the deletes made since
  *
- * Its work follows the difference, but for *alive*, which is a walk over the dot index. While some record has residue, those
- * records are sought in all of them: residue has no index, and a record without its own would take back what was removed.
+ * The cost of an incremental backup is proportional to the changes, with two exceptions. `alive` scans the dot index.
+ * And if any record has its own causal context, all records are scanned for those that do. Causal contexts have no
+ * index, and a record restored without its context could bring back removed values.
  */
 import { hex } from '../protocol/terms.ts';
 import { randomBytes } from 'node:crypto';
@@ -28,23 +30,26 @@ import { Fingerprint } from '../repair/fingerprint.ts';
 import { pathOfNode, readRecord, savedIdentity } from '../cluster/identity.ts';
 import { encodeNote, RemovalNotes } from '../replica/removal-notes.ts';
 
-/** A piece of records: what is read in one step, about 2 ms. */
+/** Limits for one piece of records, which is read in one step of about 2 ms. */
 const PIECE_RECORDS = 500;
 const PIECE_BYTES = 128 * 1024;
-/** Dots of the index in a step, and runs of them in a piece of *alive*, which is a hundred kilobytes at most. */
+/** Dots read from the index per step, and runs of dots per `alive` piece (at most 100 kB). */
 const STEP_DOTS = 2_000;
 const PIECE_RUNS = 20_000;
 
 export interface BackupOptions {
-  /** What an earlier backup of this store ended with (`backupSince`): only what has changed since. Default: everything. */
+  /**
+   * Makes an incremental backup of the changes since an earlier backup of this store. Pass the result of `backupSince`.
+   * Default: a full backup.
+   */
   readonly since?: string | undefined;
   readonly signal?: AbortSignal | undefined;
 }
 
 /**
- * The bytes of a backup of `snapshot`, which stays open. Throws `RecordDamaged` when a record
- * cannot be read, or all together are not what was written (a backup of that would be no backup), `BackupAhead` when the store has not seen all that the earlier
- * backup has, and the signal's reason.
+ * Yields the bytes of a backup of `snapshot`, and leaves the snapshot open. Throws `RecordDamaged` if a record is
+ * unreadable or the records do not match the fingerprint, and `BackupAhead` if the store lacks events that the earlier
+ * backup has. If the signal is aborted, throws its reason.
  */
 export async function* backupOf(
   snapshot: Snapshot,
@@ -59,7 +64,10 @@ export async function* backupOf(
   }
 }
 
-/** The pieces of a backup of `store`, which nobody changes meanwhile; null: a step in which there was nothing to write. */
+/**
+ * Yields the pieces of a backup of `store`, which must not change meanwhile. Yields null for a step that produced no
+ * piece.
+ */
 export function* piecesOf(
   store: OrderedStore,
   since: BackupSince | null,
@@ -76,39 +84,39 @@ export function* piecesOf(
     yield* alive(engine, since.clock, tally);
   }
   const { records, dots, sum } = tally;
-  // It was summed up as the store was written; an incremental backup reads too little to do that again.
+  // Use the running fingerprint. An incremental backup does not read enough to recompute it.
   const kept = store.get(FINGERPRINT_KEY) ?? new Uint8Array(16);
   if (store.get(OWED_KEY) !== undefined || (since === null && !sum.equals(kept))) throw changedUnseen();
   yield { type: 'end', end: { records, dots, fingerprint: hex(kept) } };
 }
 
 const FINGERPRINT_KEY = 'k\0\0';
-/** There while the records are known not to be what was written (repair/record-repair.ts). */
+/** Present while the records are known not to match the fingerprint (repair/record-repair.ts). */
 const OWED_KEY = 'k\0\0o';
 
-/** ⚑ backup-true: no backup passes on as good what the disk has made of a value. */
+/** ⚑ backup-true: a backup never presents a corrupt value as valid. */
 function changedUnseen(): HearsayError {
   const text =
-    'the disk has changed a value into another, or lost a record, and no single copy can tell which: "hearsay verify --repair" has members ' +
-    'send it again, with one connected; "hearsay export" takes all that can be read, as it is';
+    'The records do not match the fingerprint: a value is corrupt or a record is lost, and one replica cannot tell which. With a member connected, ' +
+    'run "hearsay verify --repair" to fetch it again. "hearsay export" saves all readable data as it is.';
   return new HearsayError('RecordDamaged', text);
 }
 
 function headerOf(store: OrderedStore, engine: Engine, since: BackupSince | null): BackupPiece {
   const saved = savedIdentity(store);
-  if (saved === null) throw new HearsayError('StorageMissing', 'the store is empty: nobody has used it yet');
+  if (saved === null) throw new HearsayError('StorageMissing', 'The store is empty because it has never been used.');
   if (since !== null && (since.node !== saved.node || !engine.clock.contains(since.clock))) {
     const text =
       since.node === saved.node
-        ? 'this store has not seen all that the earlier backup has: it went back in time. Make a full backup'
-        : 'the earlier backup is one of another node: name one of this node, or make a full backup';
+        ? 'This store lacks events that the earlier backup has, so it was rolled back. Make a full backup.'
+        : 'The earlier backup is from a different node. Use a backup of this node, or make a full backup.';
     throw new HearsayError('BackupAhead', text, { node: saved.node, backup: since.node });
   }
   const holding = HOLDING_KEYS.map((key) => Buffer.from(store.get(key) ?? []).toString('base64url'));
   const hasMoved = holding.some((value) => value !== '');
   if (since !== null && hasMoved) {
-    // The earlier backup's clock says nothing of keys that were not held then.
-    const text = 'this leaf holds other keys than it was made with: make a full backup';
+    // The earlier backup's clock does not cover keys that the leaf did not hold then.
+    const text = 'The interests of this leaf have changed since it was created. Make a full backup.';
     throw new HearsayError('BackupAhead', text, { node: saved.node, backup: since.node });
   }
   const [entry] = engine.read(pathOfNode(saved.node)).entries;
@@ -133,9 +141,9 @@ function headerOf(store: OrderedStore, engine: Engine, since: BackupSince | null
 
 interface Tally {
   records: number;
-  /** Held by the store. */
+  /** The number of dots in the store. */
   dots: number;
-  /** Of the records that were written. */
+  /** The fingerprint of the records in the backup. */
   readonly sum: Fingerprint;
 }
 
@@ -148,7 +156,7 @@ function* allRecords(engine: Engine, tally: Tally): Generator<BackupPiece | null
   yield piece.take();
 }
 
-/** A record with several events that are new comes once for each step that meets it. */
+/** A record with several new events is written once for each step that finds one of them. */
 function* changedRecords(engine: Engine, ahead: Clock, tally: Tally): Generator<BackupPiece | null> {
   while (!ahead.isEmpty) {
     const piece = new RecordsPiece(engine, tally);
@@ -170,7 +178,7 @@ function* recordsWithCausalContext(engine: Engine, tally: Tally): Generator<Back
   yield piece.take();
 }
 
-/** Gathers records until they are enough for a piece. */
+/** Collects records until they fill a piece. */
 class RecordsPiece {
   readonly #engine: Engine;
   readonly #tally: Tally;
@@ -182,7 +190,7 @@ class RecordsPiece {
     this.#tally = tally;
   }
 
-  /** True when it is full. */
+  /** Returns true if the piece is full. */
   add(path: Path, row: Row): boolean {
     this.#records.push({ path, entries: row.entries, causalContext: this.#engine.ownCausalContextOf(row) });
     this.#tally.records++;
@@ -199,7 +207,10 @@ class RecordsPiece {
   }
 }
 
-/** Over the whole dot index, in its order: what of `clock` is held, in pieces with the range that each is about. */
+/**
+ * Scans the dot index in order and yields the dots of `clock` that the store holds. Each piece names the range that it
+ * covers.
+ */
 function* alive(engine: Engine, clock: Clock, tally: Tally): Generator<BackupPiece | null> {
   let from = '';
   let held = new Clock();
@@ -228,7 +239,7 @@ function* alive(engine: Engine, clock: Clock, tally: Tally): Generator<BackupPie
   }
 }
 
-/** The part of `clock` that a piece of *alive* speaks of. */
+/** Returns the part of `clock` in the range of an `alive` piece. */
 export function scopeOf({ from, to }: Alive, clock: Clock): Clock {
   const scope = new Clock();
   const begin = from === '' ? null : dotOfKey(from);

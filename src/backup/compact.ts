@@ -1,4 +1,4 @@
-/** Makes the data file of a store as small as what is in it: `compact({ dir })`. */
+/** `compact({ dir })` shrinks a store's data file to the size of its contents. */
 import { compactLmdb } from '../storage/lmdb/compact.ts';
 import { openLmdb } from '../storage/lmdb/lmdb.ts';
 import { hasCorrupt, type Lost, settle } from './salvage.ts';
@@ -6,24 +6,26 @@ import { hasCorrupt, type Lost, settle } from './salvage.ts';
 export interface CompactOptions {
   readonly dir: string;
   /**
-   * Leaves out what cannot be read: where the disk has damaged pages of the file (`PageDamaged`), and records in pages that are whole.
-   * Default false: then the one is refused, and the others stay as they are.
+   * Drops unreadable data: corrupt pages (`PageDamaged`) and corrupt records in intact pages. Default false, which
+   * rejects a file with corrupt pages and keeps corrupt records as they are.
    */
   readonly salvage?: boolean | undefined;
 }
 
 export interface Compacted {
-  /** Of the data file. */
+  /** The size of the data file. */
   readonly bytesBefore: number;
   readonly bytesAfter: number;
-  /** What could not be read, where there was something and `salvage` was asked for. */
+  /** Describes the unreadable data that `salvage` dropped, if there was any. */
   readonly lost?: Lost;
 }
 
 /**
- * Writes the store in `dir` anew, without the room that deletes and overwrites have left, and puts that in its place in one
- * step: whenever it is killed, the one or the other is there, whole. Needs as much free room as the new file takes. Throws
- * `StorageLocked` while a node has it open, `StorageMissing`, `FormatForeign`, `FormatTooNew`, `StorageTorn`, `StorageFull`, `PageDamaged`.
+ * Rewrites the store in `dir` without the free space that deletes and overwrites left. The new file replaces the old
+ * one atomically, so a crash leaves one of them intact. Needs enough free disk space for the new file.
+ *
+ * Throws `StorageLocked` if a node has the store open. Also throws `StorageMissing`, `FormatForeign`, `FormatTooNew`,
+ * `StorageTorn`, `StorageFull` or `PageDamaged`.
  */
 export async function compact({ dir, salvage = false }: CompactOptions): Promise<Compacted> {
   let lost: Lost | undefined;
@@ -32,7 +34,7 @@ export async function compact({ dir, salvage = false }: CompactOptions): Promise
   return { ...compacted, ...(lost !== undefined && { lost }) };
 }
 
-/** Of a file whose pages are whole. Undefined: every record in it can be read. */
+/** Drops corrupt records from a file whose pages are intact. Returns undefined if there are none. */
 async function leaveOutCorrupt(dir: string): Promise<Lost | undefined> {
   const storage = await openLmdb({ dir });
   try {

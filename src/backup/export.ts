@@ -1,13 +1,14 @@
 /**
- * Values out and in, as lines of JSON that people and other programs understand (docs/guides/BACKUP.md): for moving data between
- * clusters, and to and from other stores. What a backup keeps and this does not: deletes, concurrent values that lost, clocks.
+ * Exports and imports values as JSON Lines (docs/guides/BACKUP.md), to move data between clusters or to and from other
+ * databases. Unlike a backup, an export omits deletes, losing concurrent values and clocks.
  *
  *     {"key":"user:1","fields":["name"],"type":"register","value":"Ann"}
  *     {"key":"tags","type":"set","element":"red","expiresMs":1767225600000}
  *     {"key":"visits","type":"counter","value":12}
  *
- * Importing makes things be as the lines say, by ordinary new writes: what is so already is left alone, so that an import that
- * broke off may be begun again, and a counter is brought to its value rather than raised by it. A document keeps what it has besides.
+ * An import uses ordinary writes and skips items that already match, so an interrupted import can be run again. A
+ * counter is set to the imported value, not incremented by it. A document keeps its existing content and gains the
+ * imported content.
  */
 import { toByteString } from '../../crdts/bytes.ts';
 import { documentsAt } from '../../crdts/chunk-path.ts';
@@ -37,38 +38,39 @@ import { readableRows } from '../inspect/readable.ts';
 import { RemovalNotes } from '../replica/removal-notes.ts';
 import { nextTurn } from '../node/turns.ts';
 
-/** One thing: a register, counter or flag, or one element of a set. */
+/** One line of an export: a register, a counter, a flag, or one element of a set. */
 export interface ExportedItem {
   readonly key: string;
-  /** The way through maps. */
+  /** The field names that lead to the value through nested maps. */
   readonly fields?: readonly string[] | undefined;
   readonly type: ParsedPath['type'];
-  /** Of a set. */
+  /** The element, if the type is a set. */
   readonly element?: Value | undefined;
-  /** Of a register its value, of a counter its sum; a flag and an element are there or not. */
+  /** The value of a register or a counter. Flags and set elements need none. */
   readonly value?: Value | undefined;
-  /** The wall time at which its time to live ends. */
+  /** When the item expires, in milliseconds since the Unix epoch. */
   readonly expiresMs?: number | undefined;
 }
 
 export interface ImportResult {
   readonly written: number;
-  /** They were so already. */
+  /** The number of items that already matched. */
   readonly unchanged: number;
-  /** Their time to live is over. */
+  /** The number of items skipped because they had expired. */
   readonly expired: number;
 }
 
-/** Records, and bytes of their values, that are read before others have their turn: about 2 ms. */
+/** Records, and bytes of values, read before yielding to the event loop. A step takes about 2 ms. */
 const STEP = 500;
 const STEP_BYTES = 2 ** 20;
 
-/** Users' keys come behind those of the store itself. */
+/** User keys sort after system keys. */
 const FIRST_KEY: Path = '\x02';
 
 /**
- * What lives under the keys that begin with `prefix`, in the order of keys. Throws `RecordDamaged` at the end, when all else was given, where
- * there was something that the disk has damaged: the facts have how many records (`damaged`), and of some of them the keys.
+ * Yields the live items under the keys that start with `prefix`, in key order. If any record is corrupt, throws
+ * `RecordDamaged` after yielding all other items. The error's facts give the number of corrupt records (`damaged`) and
+ * some of their keys.
  */
 export async function* exportedItems(
   snapshot: Snapshot,
@@ -86,7 +88,7 @@ export async function* exportedItems(
   const rows = readableRows(engine, { start: range[0], end: range[1], corrupt: (path) => corrupt.push(path) });
   for (const [path, { entries: stored }] of rows) {
     const entries = removed.seen(path, stored);
-    // Of a document every chunk counts, also where several came to lie in one record.
+    // Every chunk of a document is exported, even if several share one record.
     const values = documentsAt(path) === null ? [entries] : entries.map((entry) => [entry]);
     for (const each of values) if (isPresent(path, each, nowMs)) yield itemAt(path, each, nowMs);
     for (const { body } of stored) bytes += body.length;
@@ -98,15 +100,15 @@ export async function* exportedItems(
   if (corrupt.length > 0) throw incomplete(corrupt);
 }
 
-/** Keys that an error names. */
+/** The maximum number of keys listed in an error. */
 const KEYS_NAMED = 20;
 
 function incomplete(corrupt: readonly Path[]): HearsayError {
   const keys = [...new Set(corrupt.slice(0, KEYS_NAMED).map((path) => nameOfCorrupt(path)))];
   const count = corrupt.length;
   const text =
-    `${count} ${count === 1 ? 'record is' : 'records are'} missing, since the disk has damaged ${count === 1 ? 'it' : 'them'}: ` +
-    'with a member connected, "hearsay verify --repair" has it send them again';
+    `The export lacks ${count} corrupt ${count === 1 ? 'record' : 'records'}. ` +
+    'With a member connected, run "hearsay verify --repair" to fetch the missing data.';
   return new HearsayError('RecordDamaged', text, { damaged: count, keys });
 }
 
@@ -127,8 +129,8 @@ function itemAt(path: Path, entries: readonly Entry[], nowMs: number): ExportedI
 const plain = (exact: bigint): Value => (Number.isSafeInteger(Number(exact)) ? Number(exact) : exact);
 
 /**
- * Writes what is not so yet, through `host`, inside a batch of its own, so that an item sees those before it. Throws `InvalidItem` for what no
- * item can be, and what writes throw.
+ * Writes the items that differ from the store, through `host`. Call it inside a batch of its own, so that each item
+ * sees the earlier ones. Throws `InvalidItem` for a malformed item, and any error of a write.
  */
 export function importItems(host: Host<unknown>, items: readonly ExportedItem[]): ImportResult {
   const result = { written: 0, unchanged: 0, expired: 0 };
@@ -138,7 +140,8 @@ export function importItems(host: Host<unknown>, items: readonly ExportedItem[])
 
 function importItem(host: Host<unknown>, item: ExportedItem): keyof ImportResult {
   const { type, value, expiresMs = 0 } = item;
-  if (!Number.isSafeInteger(expiresMs) || expiresMs < 0) throw invalid(item, 'expiresMs is a wall time in ms');
+  if (!Number.isSafeInteger(expiresMs) || expiresMs < 0)
+    throw invalid(item, 'expiresMs must be a Unix time in milliseconds');
   const nowMs = host.nowMs();
   if (expiresMs !== 0 && expiresMs <= nowMs) return 'expired';
   const path = pathOf(item);
@@ -146,12 +149,12 @@ function importItem(host: Host<unknown>, item: ExportedItem): keyof ImportResult
   const isSame = isPresent(path, entries, nowMs) && expiryOf(entries) === expiresMs;
   switch (type) {
     case 'register': {
-      if (value === undefined) throw invalid(item, 'a register has a value');
+      if (value === undefined) throw invalid(item, 'a register needs a value');
       const body = encodeValue(value);
-      // By its bytes: what the disk has damaged may not be read.
+      // Compare bytes, because a corrupt value may not be decodable.
       const isValue = (entry: Entry): boolean => toByteString(entry.body) === toByteString(body);
       const live = liveEntries(entries, nowMs).toSorted(byPrecedence);
-      // A document has what is imported, and keeps what it has.
+      // A document gains the imported chunk and keeps its existing ones.
       const isDocument = documentsAt(path) !== null;
       if (isDocument ? live.some(isValue) : isSame && isValue(live[0] as Entry)) return 'unchanged';
       host.write([isDocument ? replaceChunks(path, new Set(), body) : overwrite(path, body, expiresMs)]);
@@ -159,8 +162,8 @@ function importItem(host: Host<unknown>, item: ExportedItem): keyof ImportResult
     }
     case 'counter': {
       if (typeof value !== 'bigint' && !(typeof value === 'number' && Number.isInteger(value)))
-        throw invalid(item, 'a counter has a whole number for a value');
-      if (expiresMs !== 0) throw invalid(item, 'a counter has no time to live');
+        throw invalid(item, 'the value of a counter must be an integer');
+      if (expiresMs !== 0) throw invalid(item, 'a counter cannot have a time to live');
       const lacking = BigInt(value) - readStored(path, () => counterValue(entries));
       if (lacking === 0n && isSame) return 'unchanged';
       host.write(additionsOf(lacking).map((amount) => addToCounter(path, amount)));
@@ -170,9 +173,10 @@ function importItem(host: Host<unknown>, item: ExportedItem): keyof ImportResult
     case 'flag-disable-wins':
     case 'set':
     case 'set-remove-wins':
-      if (value === false) throw invalid(item, 'what is off, or not in a set, is in no export');
+      if (value === false)
+        throw invalid(item, 'the value cannot be false, because exports omit disabled flags and absent set elements');
       if (value !== undefined && value !== true)
-        throw invalid(item, 'what is on, or in a set, has no other value than true');
+        throw invalid(item, 'the value of a flag or set element must be true or omitted');
       if (isSame && isOn(entries, nowMs)) return 'unchanged';
       host.write([turnOn(path, expiresMs)]);
       return 'written';
@@ -180,35 +184,35 @@ function importItem(host: Host<unknown>, item: ExportedItem): keyof ImportResult
 }
 
 /**
- * Additions that bring one counter to its value. Each rewrites the record, which has those before it: so many take some milliseconds, and an import,
- * which anybody may send who may write, has many counters.
+ * The maximum number of additions per imported counter. Each addition rewrites the record, so this many take a few
+ * milliseconds. The limit matters because any client with write access can import many counters at once.
  */
 const ADDITIONS_MAX = 33;
 const AMOUNT_MAX = BigInt(Number.MAX_SAFE_INTEGER);
 
-/** What makes up `sum`, in amounts that a counter adds. Throws `InvalidAmount` where that are too many. */
+/** Splits `sum` into amounts that a counter can add. Throws `InvalidAmount` if that takes too many. */
 function additionsOf(sum: bigint): number[] {
   const count = (sum < 0n ? -sum : sum) / AMOUNT_MAX;
   if (count >= ADDITIONS_MAX)
     throw new HearsayError(
       'InvalidAmount',
-      'an import changes a counter by 2^58 at most: this one is further from its value',
+      'An import can change a counter by at most 2^58. The imported value is too far from the current one.',
     );
   const whole = sum < 0n ? -Number.MAX_SAFE_INTEGER : Number.MAX_SAFE_INTEGER;
   const rest = Number(sum % AMOUNT_MAX);
-  // Also nothing is added to one that stands at 0: else it would not be there.
+  // Add 0 if necessary, so that a counter with the value 0 is still created.
   return [...Array.from({ length: Number(count) }, () => whole), ...(rest === 0 && count > 0n ? [] : [rest])];
 }
 
 function pathOf(item: ExportedItem): Path {
   const { key, fields = [], type, element } = item;
-  if (!Object.hasOwn(TYPE_BYTES, type) || (type as string) === 'map') throw invalid(item, 'there is no such type');
+  if (!Object.hasOwn(TYPE_BYTES, type) || (type as string) === 'map') throw invalid(item, 'unknown type');
   const path = typed(prefixOf(key, fields), type);
   if (type !== 'set' && type !== 'set-remove-wins') return path;
-  if (element === undefined) throw invalid(item, 'an item of a set has an element');
+  if (element === undefined) throw invalid(item, 'a set item needs an element');
   return elementPath(path, element);
 }
 
 function invalid({ key }: ExportedItem, why: string): HearsayError {
-  return new HearsayError('InvalidItem', `this is no item of an export: ${why}`, { key });
+  return new HearsayError('InvalidItem', `Invalid import item: ${why}.`, { key });
 }

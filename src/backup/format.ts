@@ -1,18 +1,18 @@
 /**
- * The backup file: what a store held at one instant, in pieces that can be written and read one by one. docs/guides/BACKUP.md is
- * its description for others.
+ * The backup file format. A backup holds the state of a store at one instant, in pieces that can be streamed.
+ * docs/guides/BACKUP.md describes it for users.
  *
  *     "hearsay backup 1\n"
  *     header   { id, cluster, node, name, role, interests, createdMs, clock, floors, since, removals? }
- *     records  some records, with their residue                          (as many as it takes)
- *     alive    of a range of dots: those that are still held             (incremental files only)
+ *     records  records with their causal context                         (repeated)
+ *     alive    the dots in a range that the store still holds            (incremental backups only)
  *     end      { records, dots, fingerprint }
  *     "end\n"
  *
- * Each piece is `type, length, payload, check`. The check is a hash over the piece *and the check before it*, so that a file
- * in which a piece is changed, missing, twice or of another file is noticed at that piece; one that was cut off lacks its end.
+ * Each piece is `type, length, payload, checksum`. The checksum covers the piece *and the previous checksum*, so the
+ * reader detects a changed, missing, duplicated or foreign piece where it occurs. A truncated file lacks its end.
  *
- * Against accidents, not against people: whoever can change a file can make its checks anew.
+ * The checksums detect accidents, not tampering. An attacker who can change the file can recompute them.
  */
 import { hash as digest } from 'node:crypto';
 import { fromByteString, Reader, refuseUnless, toByteString, Writer } from '../../crdts/bytes.ts';
@@ -27,7 +27,7 @@ const MAGIC = 'hearsay backup ';
 const END_MARK = 'end\n';
 
 export interface BackupHeader {
-  /** 32 hexadecimal digits: of this backup. */
+  /** The id of this backup, as 32 hexadecimal digits. */
   readonly id: string;
   readonly cluster: string | null;
   readonly node: string;
@@ -37,31 +37,34 @@ export interface BackupHeader {
   readonly createdMs: number;
   readonly clock: Clock;
   readonly floors: Clock;
-  /** The id of the backup that it continues; null: it is a full one. */
+  /** The id of the backup that this one continues, or null for a full backup. */
   readonly since: string | null;
-  /** What was being removed, each as the store notes it, in base64url, the oldest first; absent where nothing was. */
+  /** The stored notes of removals in progress, in base64url, oldest first. Absent if there are none. */
   readonly removals?: readonly string[] | undefined;
-  /** Of a leaf that came to hold other keys: what the store keeps of that under `HOLDING_KEYS`, in base64url ('': nothing), and the actors that it gave up. */
+  /**
+   * Set for a leaf whose interests have changed. `holding` has the values of `HOLDING_KEYS` in base64url ('' if unset),
+   * and `disowned` has the actors that the leaf gave up.
+   */
   readonly holding?: readonly string[] | undefined;
   readonly disowned?: string | undefined;
 }
 
 export const HOLDING_KEYS: readonly Key[] = ['h\0\0', 'w\0\0'];
 
-/** Of the dots from the key `from` (included) to the key `to` (not), those that are held. */
+/** The dots that the store holds between the index keys `from` (inclusive) and `to` (exclusive). */
 export interface Alive {
   readonly from: Key;
-  /** null: to the end. */
+  /** Null if the range is unbounded. */
   readonly to: Key | null;
   readonly held: Clock;
 }
 
 export interface BackupEnd {
-  /** In this file. */
+  /** The number of records in this file. */
   readonly records: number;
-  /** Held by the store, all in all. */
+  /** The number of dots in the whole store. */
   readonly dots: number;
-  /** Of the store, 32 hexadecimal digits. */
+  /** The store's fingerprint, as 32 hexadecimal digits. */
   readonly fingerprint: string;
 }
 
@@ -75,21 +78,21 @@ const TYPES = ['header', 'records', 'alive', 'end'] as const;
 /** Type and length. */
 const HEAD_BYTES = 5;
 const CHECK_BYTES = 8;
-/** A record with many concurrent values of a megabyte is one piece. */
+/** Large because one piece must fit a record with many concurrent 1 MB values. */
 const PIECE_BYTES_MAX = 128 * 2 ** 20;
-/** The first line: a version has few digits. */
+/** Limits the length of the version on the first line. */
 const LINE_BYTES_MAX = 32;
 
 const writer = new Writer();
 
 // ---------------------------------------------------------------- writing
 
-/** Makes pieces into bytes, in their order. */
+/** Encodes pieces, which must be passed in order. */
 export class BackupWriter {
   #check: Uint8Array = new Uint8Array(CHECK_BYTES);
   #isBegun = false;
 
-  /** With what comes before the first, and after the last. */
+  /** Also adds the first line before the first piece, and the end marker after the last. */
   bytesOf(piece: BackupPiece): Uint8Array {
     const payload = encodePiece(piece);
     const head = Buffer.alloc(HEAD_BYTES);
@@ -142,8 +145,9 @@ function clockText(clock: Clock): string {
 // ---------------------------------------------------------------- reading
 
 /**
- * The pieces of a file, each checked before it is given: a header, then records, then, with `alive`, nothing but that, and the end. Throws
- * `BackupForeign` for what is no backup, `FormatTooNew`, `BackupBroken` for one that is damaged or cut off. `name`: for people.
+ * Yields the verified pieces of a backup: a header, records, any `alive` pieces, and the end. `name` is used in error
+ * messages. Throws `BackupForeign` if the data is not a backup, `FormatTooNew`, or `BackupBroken` if it is corrupt or
+ * truncated.
  */
 export async function* readBackup(source: AsyncIterable<Uint8Array>, name: string): AsyncGenerator<BackupPiece> {
   const bytes = new Pull(source);
@@ -158,7 +162,7 @@ export async function* readBackup(source: AsyncIterable<Uint8Array>, name: strin
     const told = payload === null ? null : await bytes.take(CHECK_BYTES);
     if (payload === null || told === null) throw broken(name, bytes.at);
     check = checkOf(check, head, payload);
-    // One header, and first.
+    // There must be exactly one header, and it must come first.
     if (!told.equals(check) || (type === 'header') !== (last === '')) throw broken(name, bytes.at);
     yield decodePiece(type, payload, name, bytes.at);
     if (type === 'end') break;
@@ -176,9 +180,9 @@ async function readLine(bytes: Pull, name: string): Promise<void> {
       char = (await bytes.take(1))?.toString('latin1') ?? '\n';
   }
   if (!/^[1-9][0-9]*\n$/.test(version))
-    throw new HearsayError('BackupForeign', `${name} is no backup of hearsay`, { file: name });
+    throw new HearsayError('BackupForeign', `${name} is not a hearsay backup.`, { file: name });
   if (Number(version) <= BACKUP_VERSION) return;
-  const text = `${name} is a backup of format ${version.trim()}, and this version of hearsay knows formats up to ${BACKUP_VERSION}: use a newer one`;
+  const text = `${name} has backup format ${version.trim()}, but this version of hearsay supports formats up to ${BACKUP_VERSION}. Use a newer version.`;
   throw new HearsayError('FormatTooNew', text, { file: name, format: Number(version), formatMax: BACKUP_VERSION });
 }
 
@@ -202,7 +206,7 @@ function decodePiece(type: BackupPiece['type'], payload: Uint8Array, name: strin
         return { type, end: JSON.parse(Buffer.from(payload).toString()) as BackupEnd };
     }
   } catch (cause) {
-    // Its check is right, so it was written so: by a newer version, or by a mistake of this one.
+    // The checksum is valid, so the piece was written like this, by a newer version or because of a bug.
     throw broken(name, at, cause);
   }
 }
@@ -231,7 +235,7 @@ const isHeader = ({
   [removals, holding].every((each) => each === undefined || isTexts(each)) &&
   Number.isFinite(createdMs);
 
-/** What a peer may leave out because the other has it, a file may not. */
+/** A peer may omit a payload that the receiver already has, but a backup may not. */
 function refuseOmitted(record: SentRecord): SentRecord {
   refuseUnless(
     record.entries.every(({ kind }) => kind !== 'omitted'),
@@ -243,11 +247,11 @@ function refuseOmitted(record: SentRecord): SentRecord {
 const clockOf = (text: unknown): Clock => Clock.read(new Reader(Buffer.from(String(text), 'base64url')));
 
 function broken(name: string, at: number, cause?: unknown): HearsayError {
-  const text = `${name} is damaged or was cut off, near byte ${at}: take another backup`;
+  const text = `${name} is corrupt or truncated near byte ${at}. Use another backup.`;
   return new HearsayError('BackupBroken', text, { file: name, at }, cause);
 }
 
-/** So many bytes at a time of a stream whose chunks are of any length. */
+/** Reads exact numbers of bytes from a stream with arbitrary chunk sizes. */
 class Pull {
   readonly #source: AsyncIterator<Uint8Array>;
   #chunks: Uint8Array[] = [];
@@ -258,7 +262,7 @@ class Pull {
     this.#source = source[Symbol.asyncIterator]();
   }
 
-  /** null: there are not that many left. */
+  /** Returns null if fewer than `count` bytes remain. */
   async take(count: number): Promise<Buffer | null> {
     while (this.#length < count) {
       const { done, value } = await this.#source.next();
@@ -268,7 +272,7 @@ class Pull {
     }
     this.at += count;
     const first = this.#chunks[0];
-    // Mostly all of it lies in one chunk.
+    // Usually the first chunk has all the bytes.
     const whole = first !== undefined && first.length >= count ? first : Buffer.concat(this.#chunks);
     if (whole !== first) this.#chunks = [whole];
     if (whole.length === count) this.#chunks.shift();
@@ -278,16 +282,16 @@ class Pull {
   }
 }
 
-// ---------------------------------------------------------------- where the next one begins
+// ---------------------------------------------------------------- the start of an incremental backup
 
-/** What an incremental backup continues. */
+/** Identifies the backup that an incremental backup continues. */
 export interface BackupSince {
   readonly id: string;
   readonly node: string;
   readonly clock: Clock;
 }
 
-/** As text, for a request. */
+/** Encodes it as text for use in a request. */
 export function encodeSince({ id, node, clock }: BackupSince): string {
   writer.reset().byteString(toByteString(Buffer.from(id + node, 'hex')));
   clock.write(writer);
@@ -305,7 +309,7 @@ export function decodeSince(text: string): BackupSince {
   } catch (cause) {
     throw new HearsayError(
       'InvalidClock',
-      'this is not where a backup ended: name the file of an earlier one',
+      'The "since" value does not identify a backup. Get it from the file of an earlier backup.',
       {},
       cause,
     );

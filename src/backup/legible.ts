@@ -1,9 +1,9 @@
 /**
- * A data directory that is looked into, where something is missing beside its records: each part of the store stands for itself there.
+ * Keeps a corrupt data directory readable for inspection, so that losing one part of the store does not block the rest.
  *
- *     records, and their index     what is damaged is told to who reads it (src/inspect/readable.ts)
- *     clocks, members, the like    count as not there, and nobody has to do without the records for it
- *     who the node is              a node of no name, so that there is somebody to ask
+ *     records and the dot index          corruption is reported to the reader (src/inspect/readable.ts)
+ *     clocks, members, other metadata    unreadable entries count as absent, so the records stay accessible
+ *     the node's identity                if it is lost, a placeholder is used
  */
 import { HearsayError } from '../../crdts/error.ts';
 import type { Key, OrderedStore } from '../../crdts/store.ts';
@@ -15,7 +15,7 @@ import { CorruptStorage } from '../storage/integrity/corrupt-storage.ts';
 import { memoryStorage } from '../storage/memory.ts';
 import { behindCorruption } from '../inspect/readable.ts';
 
-/** Takes over `storage`. One that is whole is given back as it is. */
+/** Takes ownership of `storage`. An intact storage is returned unchanged. */
 export function legible(storage: Storage): Storage {
   if (!(storage instanceof CorruptStorage)) return storage;
   const { kind, pendingBytes, refuseDamaged } = storage;
@@ -42,17 +42,17 @@ function readingOf(store: CorruptStorage): OrderedStore {
   };
 }
 
-/** Whether there may be users' records, or entries of the index, between these keys. */
+/** Whether the range may contain user records or dot-index entries. */
 const isVital = (start: Key, end: Key): boolean => isAnyOf(['d', 'i'], start, end) || (start < 's' && end > USERS);
 
-/** Whether there may be keys between these two that begin with one of the letters. */
+/** Whether the range may contain keys that start with one of the letters. */
 export const isAnyOf = (letters: readonly string[], start: Key, end: Key): boolean =>
   letters.some((letter) => start < endOfKeys(letter) && end > letter);
 
-/** Before them are those in which nodes say who they are. */
+/** The start of user records. System records, such as those that describe nodes, sort before it. */
 const USERS: Key = `r\0\0${endOfPrefix(SYSTEM)}`;
 
-/** With an identity, where there are records and none is there; else as it is. */
+/** Adds a placeholder identity to a snapshot that has records but no identity. Returns other snapshots unchanged. */
 export function named(snapshot: Snapshot): Snapshot {
   if (snapshot.get(IDENTITY_KEY) !== undefined || !hasRecords(snapshot)) return snapshot;
   const own = memoryStorage();
@@ -71,7 +71,7 @@ function hasRecords(snapshot: Snapshot): boolean {
     for (const _ of snapshot.range('r', 's', { limit: 1 })) return true;
     return false;
   } catch (error) {
-    // What cannot be read is there.
+    // Unreadable records still count.
     if (error instanceof HearsayError && error.code === 'PageDamaged') return true;
     throw error;
   }

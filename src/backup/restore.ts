@@ -1,13 +1,15 @@
 /**
- * Restoring: a new data directory from a full backup and the incremental ones that follow it.
+ * Creates a new data directory from a full backup and the incremental backups that follow it.
  *
- * The new store is put together beside its place, under a name that says so, and moved there as its last step: a restore that is
- * killed leaves nothing that opens. Pieces are read, checked and committed one by one, so memory does not grow with them.
+ * The store is built in a temporary directory beside the target and renamed as the last step, so a killed restore
+ * leaves no partial store that opens. Pieces are read, verified and committed one at a time, so memory use does not
+ * grow with the backup.
  *
- * ⚑ restored-self: afterwards it is a node of the same cluster with an id of its own, since the original may still run, and two with
- * one id would fight. With `keepId` it is the node that was backed up, whose machine is gone. Either way its next write is under
- * a new actor, so that no dot is used twice; and a member is *returning* (src/replica/joining.ts): the cluster may have
- * forgotten deletes since, so it takes what the others have before it gives anything.
+ * ⚑ restored-self: the restored node belongs to the same cluster but has a new id, because the original may still be
+ * running and two nodes with one id would conflict. With `keepId`, it replaces the original, whose machine is gone. In
+ * both cases its next write uses a new actor, so no dot is reused. A member also starts as *returning*
+ * (src/replica/joining.ts). The cluster may have dropped tombstones since the backup, so the member pulls from its
+ * peers before it sends anything.
  */
 import { messageOf } from '../storage/refusals.ts';
 import { syncDirectory } from '../storage/fsync.ts';
@@ -38,20 +40,23 @@ import { saveIdentity } from '../cluster/identity.ts';
 import { decodeNote, RemovalNotes } from '../replica/removal-notes.ts';
 
 export interface RestoreOptions {
-  /** Where the new store goes: a directory that is not there, or empty. */
+  /** The directory for the new store. It must be empty or not exist. */
   readonly dir: string;
-  /** A full backup, and the incremental ones that follow it, in their order. */
+  /** A full backup, followed by its incremental backups, oldest first. */
   readonly files: readonly string[];
-  /** It is the node that was backed up, which never runs again. Default: a new node of its cluster. */
+  /**
+   * Keeps the id of the node that was backed up. That node must never run again. By default, the result is a new node
+   * of the same cluster.
+   */
   readonly keepId?: boolean | undefined;
-  /** Called after each piece. */
+  /** Called after each piece of a backup file. */
   readonly onProgress?: ((progress: RestoreProgress) => void) | undefined;
   readonly signal?: AbortSignal | undefined;
 }
 
 export interface RestoreProgress {
   readonly file: string;
-  /** Of all files. */
+  /** The counts cover all files. */
   readonly records: number;
   readonly bytes: number;
   readonly bytesTotal: number;
@@ -63,22 +68,27 @@ export interface Restored {
   readonly role: 'member' | 'leaf';
   /** The node that was backed up. */
   readonly of: { readonly node: string; readonly name: string };
-  /** When the last of the backups was made. */
+  /** When the last backup was made. */
   readonly createdMs: number;
-  /** Events that the store holds. */
+  /** The number of events in the store. */
   readonly dots: number;
   readonly fingerprint: string;
 }
 
 /**
- * Makes the store. Throws `DirectoryInUse` when something is in `dir`, `DirectoryNotWritable`, `FileUnreadable`; `BackupForeign`
- * for what is no backup, or one of another node; `FormatTooNew`, `BackupBroken`; `BackupOrder` when the first is not a full one, or
- * one does not follow the one before; `StorageFull`, `StorageFailed`, and the signal's reason. After a throw nothing is left.
+ * Restores a store from backup files. After an error, no partial store is left. Throws:
+ *   - `DirectoryInUse` if `dir` is not empty
+ *   - `BackupForeign` if a file is not a backup, or is a backup of a different node
+ *   - `BackupOrder` if the first file is not a full backup, or a file does not follow the previous one
+ *   - `DirectoryNotWritable`, `FileUnreadable`, `FormatTooNew`, `BackupBroken`, `StorageFull` or `StorageFailed`
+ *   - the signal's reason if it is aborted
  */
 export async function restore(options: RestoreOptions): Promise<Restored> {
   const { dir, files } = options;
   if (files.length === 0)
-    throw new HearsayError('InvalidOption', 'files: name at least a full backup', { option: 'files' });
+    throw new HearsayError('InvalidOption', 'The option files must list at least one full backup.', {
+      option: 'files',
+    });
   const home = resolve(dir);
   await refuseInUse(home);
   const workshop = join(dirname(home), `.${basename(home)}.restoring-${hex(randomBytes(4))}`);
@@ -86,7 +96,7 @@ export async function restore(options: RestoreOptions): Promise<Restored> {
     await attempt(home, () => mkdir(dirname(home), { recursive: true }));
     const restored = await build(workshop, options);
     await finishLmdb(workshop);
-    // LMDB's table of readers is made anew by whoever opens it.
+    // The next open recreates LMDB's reader table.
     await rm(join(workshop, 'lock.mdb'), { force: true });
     await rmdir(home).catch(() => {});
     await attempt(home, () => rename(workshop, home));
@@ -98,22 +108,25 @@ export async function restore(options: RestoreOptions): Promise<Restored> {
   }
 }
 
-/** The caller knows nothing of the workshop, which is gone. */
+/** Rewrites an error to name the target directory, because the caller never sees the temporary one. */
 function aboutHome(error: unknown, workshop: string, home: string): unknown {
   if (!(error instanceof HearsayError) || error.facts['dir'] !== workshop) return error;
   const text =
     error.code === 'StorageFull'
-      ? `There is no room to restore a store to ${home}. Nothing is left there: free space on its disk, or name a directory on another.`
+      ? `There is not enough disk space to restore to ${home}. The partial store was removed. Free up space, or choose a directory on another disk.`
       : error.message.replaceAll(workshop, home);
   return new HearsayError(error.code, text, { ...error.facts, dir: home }, error.cause);
 }
 
-/** What `BackupOptions.since` wants to know of an earlier backup. Throws as `restore` does; whether it is whole is seen at its end alone. */
+/**
+ * Returns the value for `BackupOptions.since` that continues from the backup in `file`. It checks only the header and
+ * the end marker. Throws the same errors as `restore`.
+ */
 export async function backupSince(file: string): Promise<string> {
   await refuseCutOff(file);
   for await (const piece of readBackup(chunksOf(file), file))
     if (piece.type === 'header') return encodeSince(piece.header);
-  throw new HearsayError('BackupBroken', `${file} is empty: take another backup`, { file });
+  throw new HearsayError('BackupBroken', `${file} is empty. Use another backup.`, { file });
 }
 
 async function refuseCutOff(file: string): Promise<void> {
@@ -125,25 +138,25 @@ async function refuseCutOff(file: string): Promise<void> {
   } finally {
     await handle.close();
   }
-  throw new HearsayError('BackupBroken', `${file} is no whole backup: take another`, { file });
+  throw new HearsayError('BackupBroken', `${file} is truncated or is not a backup. Use another backup.`, { file });
 }
 
 async function refuseInUse(home: string): Promise<void> {
   const names = await readdir(home).catch((error: NodeJS.ErrnoException) => (error.code === 'ENOENT' ? [] : null));
   if (names?.length === 0) return;
-  const what = names === null ? 'is no directory that can be read' : 'has something in it';
-  const text = `${home} ${what}: a restore makes a new store. Name a directory that is not there`;
+  const what = names === null ? 'is not a readable directory' : 'is not empty';
+  const text = `${home} ${what}. A restore creates a new store, so choose a new or empty directory.`;
   throw new HearsayError('DirectoryInUse', text, { dir: home });
 }
 
-/** Does something to the file system in or beside `home`. */
+/** Runs a file system operation in or beside `home`, and reports a failure as `DirectoryNotWritable`. */
 async function attempt(home: string, act: () => Promise<unknown>): Promise<void> {
   try {
     await act();
   } catch (cause) {
     throw new HearsayError(
       'DirectoryNotWritable',
-      `${home} cannot be made (${messageOf(cause)})`,
+      `Cannot create ${home} (${messageOf(cause)}).`,
       { dir: home },
       cause,
     );
@@ -162,7 +175,7 @@ async function syncParent(home: string): Promise<void> {
 }
 
 function unreadable(file: string, cause: unknown): HearsayError {
-  return new HearsayError('FileUnreadable', `${file} cannot be read (${messageOf(cause)})`, { file }, cause);
+  return new HearsayError('FileUnreadable', `Cannot read ${file} (${messageOf(cause)}).`, { file }, cause);
 }
 
 async function* chunksOf(file: string): AsyncGenerator<Uint8Array> {
@@ -189,7 +202,7 @@ async function build(
       const counted = counting(chunksOf(file), (count) => (bytes += count));
       for await (const piece of readBackup(counted, file)) {
         building.take(file, piece);
-        // What is read next waits for the disk, or it would all be in memory.
+        // Backpressure: without waiting for the disk, the whole backup would pile up in memory.
         await storage.commit();
         signal?.throwIfAborted();
         onProgress?.({ file, records: building.records, bytes, bytesTotal });
@@ -218,15 +231,15 @@ export class Building {
   readonly #store: OrderedStore;
   readonly #engine: Engine;
   readonly #sum: Fingerprint;
-  /** Of the backup that is being read, and of the one before it. */
+  /** The headers of the current backup and the previous one. */
   #header: BackupHeader | null = null;
   #before: BackupHeader | null = null;
   #dots = 0;
-  /** Of the store, as the last file tells it. */
+  /** The store's fingerprint, according to the last file read. */
   #fingerprint = '';
   records = 0;
 
-  /** `store`: an empty one. */
+  /** `store` must be empty. */
   constructor(store: OrderedStore, hash: (bytes: Uint8Array) => Uint8Array) {
     this.#store = store;
     this.#engine = new Engine(store);
@@ -238,7 +251,9 @@ export class Building {
     return this.#header?.node ?? '';
   }
 
-  /** Takes the pieces of one file after the other in. Throws `BackupForeign`, `BackupOrder`, `BackupBroken`. */
+  /**
+   * Applies the next piece. Files must be applied in order. Throws `BackupForeign`, `BackupOrder` or `BackupBroken`.
+   */
   take(file: string, piece: BackupPiece): void {
     switch (piece.type) {
       case 'header':
@@ -265,7 +280,7 @@ export class Building {
     this.#dots += row.entries.length - before.entries.length;
   }
 
-  /** Of the dots of a range that the backup before had seen, all but those that are held have gone since. */
+  /** Removes the dots in the piece's range that the previous backup had seen and that the store has dropped since. */
   #removeDead(alive: Alive, { clock }: BackupHeader): void {
     const dead = scopeOf(alive, clock).minus(alive.held);
     while (!dead.isEmpty) {
@@ -276,16 +291,16 @@ export class Building {
     }
   }
 
-  /** Every piece was as it was written; now whether all together is what the store was. */
+  /** Each piece has passed its checksum. This checks that together they match the original store. */
   #check(file: string, { dots, fingerprint }: BackupEnd): void {
     const isFull = this.#before === null;
     this.#fingerprint = fingerprint;
     if (dots === this.#dots && (!isFull || fingerprint === hex(this.#sum.bytes()))) return;
-    const text = `${file} does not add up to the store that it is of: make a full backup, and restore that`;
+    const text = `The contents of ${file} do not match the store that was backed up. Make a new full backup and restore that.`;
     throw new HearsayError('BackupBroken', text, { file, dots, found: this.#dots });
   }
 
-  /** Last of all, and in one batch: without these nothing knows what is there. `node`: whose store it is from now on. */
+  /** Writes the clock, fingerprint and identity, last and in one batch. `node` is the id of the restored node. */
   finish(node: string): Restored {
     const header = this.#header as BackupHeader;
     const { cluster, interests, role, name, createdMs, holding = [], disowned } = header;
@@ -294,10 +309,10 @@ export class Building {
     this.#engine.closeBatch();
     const removals = new RemovalNotes(this.#engine);
     for (const note of header.removals ?? []) removals.add(decodeNote(Buffer.from(note, 'base64url')));
-    // ⚑ backup-true: what the store had, not what these records come to: where a value in an incremental backup is not what was written, verify and the
-    // guard notice it here, too.
+    // ⚑ backup-true: store the original fingerprint, not one computed from these records. If an incremental backup
+    // holds a corrupt value, verify and the consistency guard then detect it in the restored store too.
     this.#store.put('k\0\0', unhex(this.#fingerprint));
-    // A leaf speaks for nobody but itself anyway.
+    // Only a member is marked as returning. A leaf vouches only for its own events anyway.
     saveIdentity(this.#store, { node, cluster, interests, role, disowned }, role === 'member');
     for (const [i, key] of HOLDING_KEYS.entries())
       if (holding[i]) this.#store.put(key, Buffer.from(holding[i], 'base64url'));
@@ -309,13 +324,13 @@ export class Building {
 function refuseOther(file: string, header: BackupHeader, before: BackupHeader | null): void {
   if (before === null && header.since === null) return;
   if (before !== null && (header.node !== before.node || header.cluster !== before.cluster)) {
-    const text = `${file} is a backup of another node than those before it`;
+    const text = `${file} is a backup of a different node than the files before it.`;
     throw new HearsayError('BackupForeign', text, { file, node: header.node, before: before.node });
   }
   if (before !== null && header.since === before.id) return;
   const text =
     before === null
-      ? `${file} is an incremental backup: name the full one first, and those that follow it`
-      : `${file} does not follow the backup before it: name a full backup and its incremental ones, oldest first`;
+      ? `${file} is an incremental backup. List the full backup first, then its incremental backups.`
+      : `${file} does not follow the previous backup. List a full backup and its incremental backups, oldest first.`;
   throw new HearsayError('BackupOrder', text, { file });
 }

@@ -1,13 +1,13 @@
 /**
- * What is done to a store of which the disk has damaged a part, once the rest is in a new file: its parts are made to agree again, and what
- * is missing gets a name.
+ * Makes a salvaged store consistent again after its readable entries have been copied to a new file, and reports what
+ * was lost.
  *
- *     the index names an event, and no record holds it     that record is lost, and told
- *     a record holds it that makes no sense any more       the same
- *     indexes, clock, fingerprint                          are made anew from the records that are there
+ *     the dot index lists an event that no record holds     the record is reported as lost
+ *     the record that holds it cannot be decoded            the record is reported as lost
+ *     indexes, clock, fingerprint                           are rebuilt from the remaining records
  *
- * The clock then names what is held and nothing else, so that members send again all that was lost, as they do after a loss that the guard has
- * found (src/repair/guard.ts).
+ * The clock then contains only the dots that the store holds, so other members resend everything that was lost. The
+ * consistency guard recovers in the same way (src/repair/guard.ts).
  */
 import { Engine, isCorruptionError, PATHS_END } from '../../crdts/engine.ts';
 import { type Path, SYSTEM } from '../../crdts/path.ts';
@@ -23,21 +23,21 @@ import { nameOfCorrupt } from '../inspect/place.ts';
 import { isAnyOf } from './legible.ts';
 
 export interface Lost {
-  /** How many; where `isAtLeast`, there may be more, since the index that would name them is damaged as well. */
+  /** The number of lost records. If `isAtLeast` is true, there may be more, because the dot index is corrupt too. */
   readonly records: number;
   readonly isAtLeast: boolean;
-  /** Of users' records, the keys: the first `KEYS_NAMED`. */
+  /** The keys of lost user records, at most 1,000. */
   readonly keys: readonly string[];
-  /** Who the node was: it starts under a new id. */
+  /** True if the node's identity was lost. The node then starts with a new id. */
   readonly isIdentityLost: boolean;
 }
 
-/** Keys that are told one by one. */
+/** The maximum number of keys reported. */
 const KEYS_NAMED = 1_000;
 const DOTS_AT_ONCE = 1_000;
 const FINGERPRINT_KEY = 'k\0\0';
 
-/** Whether there is a record that nobody can read. */
+/** Whether any record is unreadable. */
 export function hasCorrupt(store: OrderedStore): boolean {
   for (const [path, row] of new Engine(store).storedRows('', PATHS_END)) if (isLost(path, row)) return true;
   return false;
@@ -45,14 +45,14 @@ export function hasCorrupt(store: OrderedStore): boolean {
 
 const isLost = (path: Path, row: Row | null): boolean => row === null || !isLegible(path, row);
 
-/** `store`: what could be read; `gaps`: between which keys something could not. */
+/** `store` holds the readable entries, and `gaps` lists the unreadable key ranges. */
 export function settle(store: OrderedStore, gaps: readonly Gap[]): Lost {
   const engine = new Engine(store);
   const lost = lostIn(engine);
   const sum = new Fingerprint(sha256);
   engine.shrinkToHeld((path, row) => sum.addRow(path, row), isLost);
   engine.closeBatch();
-  // Where no record is missing and the sum is another, a value has changed: then the one that was kept is right, and says so.
+  // If no record is lost but the sum differs, a value has changed. Keep the stored fingerprint, which reveals that.
   if (lost.size > 0 || store.get(FINGERPRINT_KEY) === undefined) {
     store.put(FINGERPRINT_KEY, sum.bytes());
     store.delete(`${FINGERPRINT_KEY}o`);

@@ -1,48 +1,55 @@
 /**
- * A circuit breaker for requests to one peer: after several failures in a row, no request waits for it for a while.
+ * A circuit breaker for requests to one peer. After several consecutive failures, requests avoid that peer for a while.
  *
- * Without one, a peer that takes requests and never answers them costs every quorum read its whole timeout, although
- * others could be asked. The failure detector does not see that: such a peer still sends heartbeats.
+ * Without it, a peer that accepts requests but never responds would cost every quorum read its full timeout, although
+ * other peers are available. The failure detector misses this case, because the peer still sends heartbeats.
  *
  *     closed ──5 failures in a row──▶ open ──the pause is over──▶ half-open: one trial ──success──▶ closed
  *                                      ▲                                │
  *                                      └────failure: a longer pause─────┘
  *
- * The pause is drawn from the upper half of a ceiling that doubles with each trial that fails, 0.5 … 30 s: never short, or
- * the trial would come at once; never the same everywhere, or everybody's trials would come together.
+ * The pause is a random time between half of a ceiling and the full ceiling. The ceiling doubles with each failed
+ * trial, from 0.5 s to 30 s. The lower bound prevents an immediate trial, and the jitter keeps the trials of different
+ * nodes apart.
  *
- * An answer is an answer: a success closes the breaker in any state, also a late one of a request made before it opened.
- * A late failure says nothing new of a breaker that is open. A trial that never ends (its caller went away) counts as
- * failed after a while, so that a lost result cannot keep the breaker half-open for ever.
+ * A success closes the breaker in any state, even a late response to a request sent before it opened. A late failure
+ * does not affect an open breaker. A trial whose result never arrives counts as failed after a timeout, so the breaker
+ * cannot stay half-open forever.
  *
- * A breaker steers, it does not decide: with everybody's breaker open a caller may ask all the same. Constant size, one
- * a peer; time and luck are arguments.
+ * The breaker is advisory: if all breakers are open, a caller may send a request anyway. Each peer has one breaker of
+ * constant size. Time and randomness are passed in.
  *
- * Source: Nygard, *Release It!*, 2nd edition (2018), "Circuit Breaker". There any failure of a trial starts the same pause
- * again; ours grows, as that of redialling does.
+ * Source: Nygard, *Release It!*, 2nd edition (2018), "Circuit Breaker". The book uses a fixed pause. Here it grows,
+ * like the reconnection backoff.
  */
 
-/** Failures in a row that open it. Fewer: one lost connection with some requests in flight opens it; more: more callers wait in vain. */
+/**
+ * Consecutive failures that open the breaker. With fewer, one lost connection with requests in flight would open it.
+ * With more, more callers would wait in vain.
+ */
 export const BREAKER_FAILURES = 5;
 
-/** The first ceiling of the pause, and the last one: a peer that answers again is found out at most that much later. */
+/** The first and the largest ceiling of the pause. A recovered peer gets a trial after at most the largest. */
 export const BREAKER_PAUSE_MIN_MS = 500;
 export const BREAKER_PAUSE_MAX_MS = 30_000;
 
-/** A trial without a result for so long has failed. Above the usual deadline of a request, so that real results come first. */
+/**
+ * A trial fails if it has no result after this time. It exceeds the usual request deadline, so real results arrive
+ * first.
+ */
 export const BREAKER_TRIAL_MS = 10_000;
 
 export type Breaker =
   | { readonly state: 'closed'; readonly failures: number }
-  /** `openings`: in a row, without a success between them. */
+  /** `openings` counts how often the breaker has opened since the last success. */
   | { readonly state: 'open'; readonly untilMs: number; readonly openings: number }
   | { readonly state: 'half-open'; readonly trialMs: number; readonly openings: number };
 
 export const CLOSED: Breaker = { state: 'closed', failures: 0 };
 
 /**
- * Asks for leave to send one request. `breaker` is the next state, also when the answer is no. Who is admitted reports
- * `succeeded` or `failed`; who does not send after all may leave it at that.
+ * Asks whether one request may be sent. `breaker` is the next state, even if the request is not admitted. An admitted
+ * caller reports the result with `succeeded` or `failed`, unless it does not send the request.
  */
 export function admit(before: Breaker, nowMs: number): { isAdmitted: boolean; breaker: Breaker } {
   switch (before.state) {
@@ -57,16 +64,16 @@ export function admit(before: Breaker, nowMs: number): { isAdmitted: boolean; br
   }
 }
 
-/** Only one of those that ask at the same time gets the trial: the next call finds it under way. */
+/** Only one of several concurrent callers gets the trial. The others find it in progress. */
 const tried = (openings: number, nowMs: number): { isAdmitted: boolean; breaker: Breaker } => ({
   isAdmitted: true,
   breaker: { state: 'half-open', trialMs: nowMs, openings },
 });
 
-/** The peer has answered, if only with an error of its own. */
+/** The peer responded, even if with an error. */
 export const succeeded = (_before: Breaker): Breaker => CLOSED;
 
-/** No answer: a timeout, or the link ended. `luck`: 0 <= luck < 1. */
+/** The request timed out or the link closed. `randomness` is in [0, 1). */
 export function failed(before: Breaker, nowMs: number, randomness: number): Breaker {
   switch (before.state) {
     case 'closed':

@@ -1,5 +1,5 @@
 /**
- * How many copies a write or a read asks for: a level, and the number it stands for among N members.
+ * Consistency levels for reads and writes, and the number of copies that each requires among N members.
  *
  *     N                1   2   3   4   5   7
  *     one              1   1   1   1   1   1
@@ -8,28 +8,30 @@
  *     quorum           1   2   2   3   3   4     floor(N / 2) + 1
  *     all              1   2   3   4   5   7
  *
- * N counts every member that was not removed, also those that are down: a quorum of whoever happens to be reachable would
- * let both halves of a split cluster have one. What can never be reached (–) is refused at once with `QuorumImpossible`,
- * not awaited until a deadline: no member that comes back would help. It becomes possible when a member joins.
+ * N counts every member that has not been removed, including those that are down. If it counted only reachable members,
+ * both sides of a partition could have a quorum. An impossible level (–) fails immediately with `QuorumImpossible`.
+ * Waiting for a member to come back would not help, because only a new member can make it possible.
  *
- * Source: Gifford, *Weighted voting for replicated data* (1979): with R + W > N every read meets every write.
+ * Source: Gifford, *Weighted voting for replicated data* (1979). With R + W > N, every read overlaps every write.
  */
 import { HearsayError } from '../../crdts/error.ts';
 
-/** A number is that many copies, this node's own included. */
+/** How many copies a read or write requires, including this node's own: a named level or a number. */
 export type Level = 'one' | 'two' | 'three' | 'quorum' | 'all' | number;
 
 /** More than half, so that any two quorums share a member. */
 export const majorityOf = (members: number): number => Math.floor(members / 2) + 1;
 
-/** Of those that are not known yet there are several: more than one copy is asked for by whatever depends on how many. */
+/** The member count assumed while the real one is unknown. It makes `quorum` and `all` require more than one copy. */
 const UNKNOWN_MEMBERS = 2;
 
 /**
- * How many copies `level` asks for among `members`, at least 1 (this node is one of them); with null it is not known yet how
- * many there are, and the answer is the least that it can be. `option`: the caller's name of the level, such as `w`, for the
- * error. Throws `InvalidOption` for what is no level, whatever its type, and
- * `QuorumImpossible` when more copies are asked for than there are members; such a write must be refused before it is made.
+ * Returns the number of copies, at least 1, that `level` requires among `members`, which includes this node. If
+ * `members` is null (not known yet), returns a lower bound. `option` names the caller's option, such as `w`, in error
+ * messages.
+ *
+ * Throws `InvalidOption` if `level` is invalid, and `QuorumImpossible` if it needs more copies than there are members.
+ * Call this before making a write, so that an impossible write is never applied.
  */
 export function requiredCount(level: Level, members: number | null, option: string): number {
   const required = countOf(level, members ?? UNKNOWN_MEMBERS);
@@ -38,20 +40,20 @@ export function requiredCount(level: Level, members: number | null, option: stri
     const shown = text.length > 60 ? `${text.slice(0, 60)}…` : text;
     throw new HearsayError(
       'InvalidOption',
-      `the option ${option} must be 'one', 'two', 'three', 'quorum', 'all' or a number of copies from 1, not ${shown}`,
+      `The option ${option} must be 'one', 'two', 'three', 'quorum', 'all' or a positive integer, not ${shown}.`,
       { option },
     );
   }
   if (members === null || required <= members) return required;
   throw new HearsayError(
     'QuorumImpossible',
-    `${option} asks for ${required} copies, and the cluster has ${members} ${members === 1 ? 'member' : 'members'}: ` +
-      'ask for fewer, or add members',
+    `${option} requires ${required} copies, but the cluster has ${members} ${members === 1 ? 'member' : 'members'}. ` +
+      'Ask for fewer, or add members.',
     { option, required, members },
   );
 }
 
-/** undefined: it is no level. */
+/** Returns undefined if `level` is invalid. */
 export function countOf(level: Level, members: number): number | undefined {
   switch (level) {
     case 'one':
@@ -65,10 +67,10 @@ export function countOf(level: Level, members: number): number | undefined {
     case 'all':
       return members;
     default:
-      // From JavaScript or a query anything may come.
+      // JavaScript callers and query strings can pass any value.
       return Number.isSafeInteger(level) && level >= 1 ? level : undefined;
   }
 }
 
-/** Whether a read of `r` copies meets every write of `w` copies, as long as the members stay the same. */
+/** Whether a read of `r` copies overlaps every write of `w` copies, provided that the membership does not change. */
 export const meets = (w: number, r: number, members: number): boolean => w + r > members;

@@ -1,17 +1,18 @@
 /**
- * Operation ids: a caller names a write, so that trying it again does nothing twice.
+ * Operation ids make writes idempotent. The caller gives a write an id, and a retry with that id is not applied twice.
  *
- * A write with an id leaves a record of its own beside what it writes, in the same batch, at a system path: who tries again,
- * here or at a node that the first try has reached, is given the receipt of the first. These records are replicated like
- * all others and have a time to live, so that what is remembered is bounded by time, and by `OPERATIONS_MAX` for each node.
+ * A write with an id also stores a record at a system path, in the same batch. A retry, on this node or on any node
+ * that the first attempt has reached, returns the first attempt's receipt. These records replicate like all others.
+ * Their number is bounded by a time to live, and by `OPERATIONS_MAX` per node.
  *
- * ⚑ try-once: the record may come to another node before what it stands for, and who had the rest may be gone for good. So
- * a try counts as done only where all of its events are; elsewhere a retry waits for them, and fails while they do not come
- * (`OperationPending`). It is never written again meanwhile: they may still come, from a node that is only away, and then it
- * would be done twice. When the record has expired nobody knows of the first try any more, and a retry writes.
+ * ⚑ try-once: the id's record may reach a node before the write itself, and the node that has the write may be gone
+ * permanently. So an attempt counts as done only on a node that has all of its events. Elsewhere, a retry waits for
+ * them and fails with `OperationPending` if they do not arrive. It does not write again, because the events may still
+ * arrive from a node that is only offline, and the write would be applied twice. After the record expires, a retry is a
+ * new write.
  *
- * What it cannot do: a retry at another node that has not heard of the first try yet writes again. Whoever retries
- * elsewhere asks with the session of the first try, or first refreshes from a quorum.
+ * Limitation: a retry on a node that has not seen the first attempt writes again. To retry on another node, pass the
+ * session of the first attempt, or refresh from a quorum first.
  */
 import { toByteString } from '../../crdts/bytes.ts';
 import type { Dot } from '../../crdts/dot.ts';
@@ -23,29 +24,31 @@ import type { Identity } from '../cluster/identity.ts';
 import { type Entry, liveEntries } from '../../crdts/record.ts';
 import { decodeValue, setRegister } from '../../crdts/types/register.ts';
 
-/** How long a retry is recognised. Longer: more records that are kept for nothing. */
+/** How long a retry is recognised. A longer time keeps more records. */
 export const OPERATION_TTL_MS = 10 * 60_000;
 
-/** Ids that one node takes in that time; each is a record of about 100 bytes on every member. */
+/**
+ * The maximum number of ids that one node accepts in that time. Each is a record of about 100 bytes on every member.
+ */
 export const OPERATIONS_MAX = 100_000;
 
 export const OPERATION_ID_BYTES_MAX = 128;
 
-/** A batch has so many events at most, and its operation's record is one more. */
+/** The maximum number of events in a batch, not counting the operation's record. */
 const BATCH_EVENTS_MAX = 10_000;
 
 const encoder = new TextEncoder();
 
-/** What was written under an id before. */
+/** An earlier attempt with the same id. */
 export interface Try {
   readonly dots: readonly Dot[];
-  /** False where only the id has come so far. */
+  /** False if the id has arrived but some of its events have not. */
   readonly isHere: boolean;
 }
 
 /**
- * In the place of edits that cannot be made as things are here now. ⚑ try-once: what a write was about may be gone when it is tried again, so
- * its id is asked first. Where none is known, this throws `why`, and nothing is written.
+ * A placeholder for edits that are impossible in the current state. ⚑ try-once: the target of a write may be gone when
+ * the write is retried, so the id is looked up first. If the id is unknown, this throws `why` and nothing is written.
  */
 export class Refusal implements Edit {
   readonly path: Path;
@@ -64,7 +67,7 @@ export class Refusal implements Edit {
 export class Operations {
   readonly #engine: Engine;
   readonly #identity: Identity;
-  /** When each of those that were taken here is forgotten, in order. */
+  /** The expiry times of the ids that this node accepted, in order. */
   #endsMs: number[] = [];
 
   constructor(engine: Engine, identity: Identity) {
@@ -73,8 +76,8 @@ export class Operations {
   }
 
   /**
-   * An earlier write under this id, of several one that is here; null when none is known. `edits`: those of this try, at the
-   * same paths. Throws `InvalidOption`.
+   * Returns an earlier attempt with this id, preferring one whose events are all here, or null if there is none.
+   * `edits` are those of the current attempt, which have the same paths. Throws `InvalidOption`.
    */
   earlier(id: string, edits: readonly Edit[], nowMs: number): Try | null {
     const entries = liveEntries(this.#engine.read(pathOf(id)).entries, nowMs);
@@ -87,21 +90,25 @@ export class Operations {
     return tries.find(({ isHere }) => isHere) ?? tries[0] ?? null;
   }
 
-  /** ⚑ leaf-names: what a leaf named first, others could never write. */
+  /**
+   * ⚑ leaf-names: ignores ids from other leaves. Otherwise a leaf could claim an id first and block another caller's
+   * write.
+   */
   #isHeeded({ actor }: Entry): boolean {
     const identity = this.#identity;
     return identity.isOwn(actor) || identity.nodes().get(identity.nodeOf(actor) ?? '')?.entry.role === 'member';
   }
 
   /**
-   * An event that was replaced before it was sent, as of a counter that is added to often, comes with the one that replaced
-   * it. The clock has it after the next round, which may never be: until then what its record covers tells that it is here.
+   * An event that was replaced before it was sent, such as an increment of a busy counter, arrives only through its
+   * replacement. The clock gains it in the next anti-entropy round, which may never happen. Until then, the record's
+   * coverage shows that the event is here.
    */
   #areHere(dots: readonly Dot[], edits: readonly Edit[]): boolean {
     const engine = this.#engine;
     const lacking = dots.filter(({ actor, n }) => !engine.clock.has(actor, n));
     if (lacking.length === 0) return true;
-    // Deleting what is not here has no edits, and says nothing.
+    // Deleting a missing value produces no edits, so there is no record to check.
     if (edits.length === 0) return false;
     return edits.every(({ path }) => {
       const coverage = engine.coverage(engine.read(path), path);
@@ -109,17 +116,20 @@ export class Operations {
     });
   }
 
-  /** The edits of a write, and one more that remembers it. Throws `InvalidOption`, `Overloaded`, and what a `Refusal` is for. */
+  /**
+   * Returns the write's edits plus one that records the id. Throws `InvalidOption`, `Overloaded`, or the error of a
+   * `Refusal`.
+   */
   remembered(id: string, edits: readonly Edit[], nowMs: number): Edit[] {
-    // Before anything is written: half of a batch could not be taken back.
+    // Throw before anything is written, because half of a batch cannot be rolled back.
     for (const edit of edits) if (edit instanceof Refusal) throw edit.why;
     const path = pathOf(id);
-    // An end from a time when the clock was ahead must not keep all later ones in the list.
+    // An expiry time set while the wall clock was ahead must not keep all later entries in the list.
     const over = this.#endsMs.findIndex((endMs) => endMs > nowMs && endMs <= nowMs + 2 * OPERATION_TTL_MS);
     this.#endsMs.splice(0, over === -1 ? this.#endsMs.length : over);
     const [firstEndMs = nowMs] = this.#endsMs;
     if (this.#endsMs.length >= OPERATIONS_MAX) {
-      const text = `${OPERATIONS_MAX} operation ids were used in ${OPERATION_TTL_MS / 60_000} minutes: leave them out, or write less`;
+      const text = `${OPERATIONS_MAX} operation ids were used in ${OPERATION_TTL_MS / 60_000} minutes. Omit them or write less often.`;
       throw new HearsayError('Overloaded', text, { limit: OPERATIONS_MAX, retryMs: firstEndMs - nowMs });
     }
     this.#endsMs.push(nowMs + OPERATION_TTL_MS);
@@ -143,7 +153,7 @@ export class Operations {
   }
 }
 
-/** Of the batch that ended with this record. */
+/** Returns the dots of the batch that ended with this record. */
 function eventsOf({ actor, n, body }: Entry): Dot[] {
   const first = decodeValue(body);
   if (typeof first !== 'number' || !(first >= 1 && first <= n && n - first <= BATCH_EVENTS_MAX)) return [];
@@ -153,6 +163,6 @@ function eventsOf({ actor, n, body }: Entry): Dot[] {
 function pathOf(id: string): Path {
   const bytes = typeof id === 'string' ? encoder.encode(id) : new Uint8Array(0);
   if (bytes.length > 0 && bytes.length <= OPERATION_ID_BYTES_MAX) return OPERATIONS + toByteString(bytes);
-  const text = `the option operationId must be text of 1–${OPERATION_ID_BYTES_MAX} bytes`;
+  const text = `The option operationId must be a string of 1–${OPERATION_ID_BYTES_MAX} bytes.`;
   throw new HearsayError('InvalidOption', text, { option: 'operationId' });
 }

@@ -1,23 +1,25 @@
 /**
- * What callers wait for: that a write is on so many members, that what so many members have of a range is here, that this
- * replica has caught up with a session. Each is a question about clocks, and ends in one effect, `outcome`.
+ * Tracks pending quorum writes, quorum reads and session waits. Each request is a condition on clocks and ends with one
+ * `outcome` effect.
  *
- *     write   reached when `copies` members' durable clocks contain its dots, as they told
- *     read    asks `copies` − 1 members for what my clock lacks of the range (answers.ts answers it as a push, and then
- *             *fetched*); reached when so many have answered and what they sent is durable here. That is read repair, too
- *     clock   reached when my own durable clock contains it, and this replica has what all members have; who may not have that
- *             (a leaf, a newcomer, one just started) brings it by a read of all keys from one of them
+ *     write   succeeds when `copies` members have advertised durable clocks that contain its dots
+ *     read    asks `copies` − 1 members for the records in the range that the local clock lacks (answers.ts replies
+ *             with a push and then `fetched`); succeeds when they have replied and their records are durable here,
+ *             which also performs read repair
+ *     clock   succeeds when the local durable clock contains the session's clock and this replica has everything that
+ *             all members have; a replica that may not (a leaf, a new or restarted member) reads all keys from one member
  *
- * This replica counts for one when it is a member; for a read of several copies only once it has caught up since its start, as of
- * what was acknowledged it may have nothing. Who counts is decided when the request begins, or as soon as that is known
- * (roster.ts): members that are down do, nodes that left or were removed do not (membership.ts). With R + W > N a read so
- * meets, among those it asked, one that had acknowledged the write.
+ * This replica counts as one copy if it is a member. For a read of several copies, it counts only once it has caught up
+ * after starting, because it may lack writes that it once acknowledged. The members that count are fixed when the
+ * request begins, or as soon as they are known (roster.ts). Members that are down count, but nodes that left or were
+ * removed do not (membership.ts). With R + W > N, a read therefore includes a member that acknowledged the write.
  *
- * Not reached in time: the outcome names who answered and who did not. A write stays, and spreads like any other.
+ * If the deadline passes, the outcome lists which members responded and which did not. A write is not rolled back, and
+ * it replicates like any other.
  *
- * A read asks as few as it needs, those first that answer; one that has not answered after a while gets company (a hedged
- * request: Dean, Barroso, *The Tail at Scale*, 2013), and so does one whose link ends. Who is suspect, or did not answer
- * several times in a row (breaker.ts), is asked only where the others are too few.
+ * A read asks as few members as it needs, and prefers responsive ones. If a member is slow or its link closes, the read
+ * asks another (a hedged request: Dean, Barroso, *The Tail at Scale*, 2013). A member that is suspect or has failed
+ * repeatedly (breaker.ts) is asked only if there are too few others.
  *
  * Source: DeCandia et al., *Dynamo* (2007), §4.5 (R, W, N) and §5 (read repair).
  */
@@ -33,41 +35,47 @@ import type { Core } from '../sync/core.ts';
 import type { Link } from '../sync/link.ts';
 import type { PeerClock } from '../sync/peer-clock.ts';
 
-/** Requests at a time; each costs a few hundred bytes, and every acknowledgement looks at those that wait. */
+/**
+ * The maximum number of pending requests. Each takes a few hundred bytes, and every acknowledgement scans those that
+ * wait.
+ */
 const REQUESTS_MAX = 10_000;
 
-/** A read asks one member more after each of these, while it is not answered. A share of the round delay. */
+/**
+ * The hedging interval, as a fraction of the anti-entropy round delay. An unanswered read asks one more member per
+ * interval.
+ */
 const HEDGE_SHARE = 0.5;
 
-/** A leaf is answered about those under its prefixes. */
+/** For a leaf, the reply covers only its prefixes. */
 const ALL_KEYS: PathRange = { start: keyRange('').start, end: keyRange('').end };
 
 interface Pending {
   readonly id: RequestId;
   readonly level: Level;
-  /** null: it is not known yet who counts. */
+  /** Null until the members are known. */
   required: number | null;
   readonly deadlineMs: number;
   readonly acknowledged: Set<string>;
-  /** Members that count, and have not acknowledged. */
+  /** Members that count and have not acknowledged. */
   readonly missing: Set<string>;
 }
 
 interface PendingWrite extends Pending {
-  /** As a clock: of events that are here, and may be many. */
+  /** A clock is used for a potentially large set of local events. */
   readonly dots: readonly Dot[] | Clock;
-  /** Our own copy counts from this batch on. */
+  /** The local copy counts once this batch is durable. */
   readonly batch: number;
 }
 
 interface PendingRead extends Pending {
   readonly range: PathRange;
-  /** Members that were asked, and what was the last message of theirs then of which something was refused. */
+  /** The members that were asked, each with its link's `refused` value (the last rejected message) at that time. */
   readonly asked: Map<string, number>;
   hedgeMs: number;
-  /** What has to be here besides; null: nothing. */
+  /** A clock that this replica must also contain, or null. */
   readonly clock: Clock | null;
-  /** Answered by enough: reached once this batch is durable. */
+  /** Set once enough members have replied. The read succeeds when this batch is durable. */
   batch: number | null;
 }
 
@@ -78,11 +86,11 @@ interface PendingClock extends Pending {
 
 export interface RequestParts {
   readonly core: Core;
-  /** What is known of a member's durable clock, connected or not. */
+  /** Returns the last known durable clock of a member, whether or not it is connected. */
   readonly clockOf: (node: string) => PeerClock | undefined;
-  /** Whether it is known who counts. */
+  /** Whether the set of members is known. */
   readonly isCounted: () => boolean;
-  /** Whether a member is worth asking now; the others come last. */
+  /** Whether a member is likely to respond. Other members are asked last. */
   readonly isTrusted: (node: string) => boolean;
   readonly effect: (effect: Effect) => void;
 }
@@ -93,11 +101,11 @@ export class Requests {
   readonly #writes = new Map<RequestId, PendingWrite>();
   readonly #reads = new Map<RequestId, PendingRead>();
   readonly #clocks = new Map<RequestId, PendingClock>();
-  /** Of members that did not answer lately; a member that is forgotten leaves a few bytes behind until the next start. */
+  /** Circuit breakers by member. A removed member's entry, a few bytes, stays until the next restart. */
   readonly #breakers = new Map<string, Breaker>();
   #last = 0;
   #durable = 0;
-  /** Of all requests under way it is known who counts for them. */
+  /** True if the members are known for every pending request. */
   #isCounted = true;
   #nextMs = Number.POSITIVE_INFINITY;
 
@@ -110,9 +118,12 @@ export class Requests {
     return this.#writes.size + this.#reads.size + this.#clocks.size;
   }
 
-  // ---------------------------------------------------------------- asking
+  // ---------------------------------------------------------------- starting requests
 
-  /** Waits until so many members have these dots, durable. `deadlineMs`: monotonic, Infinity for none. Throws `Overloaded`. */
+  /**
+   * Waits until `copies` members have these dots durably. `deadlineMs` is a monotonic time, or Infinity for none.
+   * Throws `Overloaded`.
+   */
   write(dots: readonly Dot[] | Clock, copies: Level, deadlineMs: number, durable: number): RequestId {
     const pending: PendingWrite = { ...this.#begin(copies, deadlineMs), dots, batch: this.#core.batch() };
     this.#writes.set(pending.id, pending);
@@ -127,7 +138,7 @@ export class Requests {
     this.#settleWrite(pending);
   }
 
-  /** Waits until what so many members have in the range is here, durable. Throws `Overloaded`. */
+  /** Waits until the records that `copies` members have in the range are durable here. Throws `Overloaded`. */
   read(
     range: PathRange,
     copies: Level,
@@ -152,9 +163,12 @@ export class Requests {
     this.#settleRead(pending, durable);
   }
 
-  /** Waits until this replica has all of `clock`, durable, and unless that is whole, what all members have. Throws `Overloaded`. */
+  /**
+   * Waits until this replica durably has all of `clock`. Unless `isWhole`, it must also have everything that all
+   * members have. Throws `Overloaded`.
+   */
   clock(clock: Clock, isWhole: boolean, deadlineMs: number, now: Now, durable: number): RequestId {
-    // ⚑ one-of-all: a session's clock leaves out what all members had.
+    // ⚑ one-of-all: a session's clock omits the dots that all members had.
     if (!isWhole && !this.#core.isOneOfAll()) return this.read(ALL_KEYS, 'one', deadlineMs, now, durable, clock);
     const pending: PendingClock = { ...this.#begin('one', deadlineMs), clock, batch: null };
     this.#clocks.set(pending.id, pending);
@@ -162,7 +176,7 @@ export class Requests {
     return pending.id;
   }
 
-  /** Nobody waits for it any more. */
+  /** Drops a request without producing an outcome. */
   cancel(request: RequestId): void {
     this.#writes.delete(request);
     this.#reads.delete(request);
@@ -171,14 +185,17 @@ export class Requests {
 
   #begin(level: Level, deadlineMs: number): Pending {
     if (this.size >= REQUESTS_MAX) {
-      const text = `${REQUESTS_MAX} requests wait for other members already: await some before making more`;
+      const text = `${REQUESTS_MAX} requests are waiting for other members. Await some before making more.`;
       throw new HearsayError('Overloaded', text, { requests: this.size, limit: REQUESTS_MAX });
     }
     this.#nextMs = Math.min(this.#nextMs, deadlineMs);
     return { id: ++this.#last, level, required: null, deadlineMs, acknowledged: new Set(), missing: new Set() };
   }
 
-  /** Says who counts for it, if that is known. One copy is enough wherever it is, so a member need not know of others for that. */
+  /**
+   * Sets the members that count for the request, if they are known. A member that needs only one copy does not have to
+   * know the others.
+   */
   #enroll(pending: Pending): void {
     const { identity, role } = this.#core;
     const isOwnEnough = role === 'member' && !isElsewhere(pending) && countOf(pending.level, 2) === 1;
@@ -190,7 +207,7 @@ export class Requests {
     pending.required = countOf(pending.level, pending.missing.size) ?? Number.POSITIVE_INFINITY;
   }
 
-  /** It has become known who counts. */
+  /** Starts the requests that were waiting for the members to be known. */
   #countAll(now: Now, durable: number): void {
     this.#isCounted = true;
     for (const pending of this.#writes.values()) if (pending.required === null) this.#beginWrite(pending, durable);
@@ -201,9 +218,9 @@ export class Requests {
     return HEDGE_SHARE * this.#core.pace.roundDelayMs;
   }
 
-  // ---------------------------------------------------------------- hearing
+  // ---------------------------------------------------------------- events
 
-  /** A member's clock has grown, as far as is known here. Called after each message of it; cheap when nobody waits. */
+  /** Called after each message from a member, whose known clock may have grown. Cheap if no write is pending. */
   heard(node: string): void {
     for (const pending of this.#writes.values()) {
       if (pending.missing.has(node) && this.#acknowledge(pending, node)) this.#settleWrite(pending);
@@ -236,8 +253,8 @@ export class Requests {
   }
 
   /**
-   * A member has sent all it has of the range. ⚑ refused-since: what was refused since it was asked may
-   * be of the range. Then it is asked again.
+   * Called when a member has sent everything that it has in the range. ⚑ refused-since: any record rejected since the
+   * member was asked may belong to the range, so the member is then asked again.
    */
   fetched({ info, refused }: Link, request: RequestId, durable: number): void {
     const pending = this.#reads.get(request);
@@ -254,12 +271,12 @@ export class Requests {
     this.#settleRead(pending, durable);
   }
 
-  /** A link to a member has become ready: it may be asked what others do not answer. */
+  /** Called when a link to a member becomes ready, so that pending reads can ask it. */
   ready(now: Now): void {
     for (const pending of this.#reads.values()) this.#fillUp(pending, now);
   }
 
-  /** What was asked over a link that is gone is not answered any more. */
+  /** Called when a link closes. Requests sent over it will get no reply. */
   closed(node: string, now: Now): void {
     for (const pending of this.#reads.values()) {
       if (!pending.asked.delete(node) || pending.acknowledged.has(node)) continue;
@@ -268,11 +285,11 @@ export class Requests {
     }
   }
 
-  /** My own clock has grown, or become durable, or I know more of the others. */
+  /** Called when the local clock has grown or become durable, or when more is known about the members. */
   advance(durable: number, now: Now): void {
     if (this.size === 0) return;
     if (!this.#isCounted && this.#parts.isCounted()) this.#countAll(now, durable);
-    // Looked at once for each commit: there may be thousands.
+    // Scan only once per commit, because there may be thousands of pending writes.
     if (durable > this.#durable) {
       for (const pending of this.#writes.values()) {
         this.#acknowledgeOwn(pending, durable);
@@ -289,7 +306,7 @@ export class Requests {
 
   // ---------------------------------------------------------------- asking members
 
-  /** As many open questions as answers are missing. */
+  /** Asks more members until there is one outstanding request per missing reply. */
   #fillUp(pending: PendingRead, now: Now): void {
     if (pending.batch !== null || pending.required === null) return;
     const open = [...pending.asked.keys()].filter((node) => !pending.acknowledged.has(node)).length;
@@ -316,7 +333,7 @@ export class Requests {
     }
   }
 
-  /** The first `count` whose breakers let a request through; the others only where those are too few. */
+  /** Returns the first `count` links whose breakers admit a request. Uses the other links only if those are too few. */
   #admitted(candidates: readonly Link[], count: number, now: Now): Link[] {
     const chosen: Link[] = [];
     const others: Link[] = [];
@@ -330,14 +347,14 @@ export class Requests {
     return [...chosen, ...others.slice(0, count - chosen.length)];
   }
 
-  /** No answer came from a member that was asked. */
+  /** Records that a member did not reply. */
   #unanswered(node: string, now: Now): void {
     const after = failed(this.#breakers.get(node) ?? CLOSED, now.monoMs, this.#core.random());
     if (after.state === 'open' && this.#breakers.get(node)?.state !== 'open') this.#core.count('read: breaker opened');
     this.#breakers.set(node, after);
   }
 
-  // ---------------------------------------------------------------- answering callers
+  // ---------------------------------------------------------------- outcomes
 
   #settleWrite(pending: PendingWrite): void {
     const isReached = isReachedBy(pending);
@@ -412,10 +429,10 @@ export class Requests {
   }
 }
 
-/** Only the copies of others count: a session wants to know what they have. */
+/** Whether only remote copies count. That is the case for a read made on behalf of a session. */
 const isElsewhere = (pending: Pending): boolean => (pending as Partial<PendingRead>).clock instanceof Clock;
 
-/** undefined: it is open. False: there are too few members, whoever answers. */
+/** Returns undefined while the request is undecided, and false if too few members exist for it to succeed. */
 function isReachedBy({ required, acknowledged, missing }: Pending): boolean | undefined {
   if (required === null) return undefined;
   if (acknowledged.size >= required) return true;

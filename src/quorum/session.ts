@@ -1,12 +1,13 @@
 /**
- * Sessions: what somebody has written and seen, as a token that another member can be asked to catch up with first.
+ * Session tokens. A token records what a client has written and read, so that another member can catch up before it
+ * serves that client.
  *
- * A token is a clock. Whoever reads at a replica whose clock contains it reads what he wrote, and nothing older than what he
- * has read: read-your-writes, monotonic reads, monotonic writes (a later write there replaces the earlier one, since it has
- * seen it).
+ * A token is a clock. A replica whose clock contains it provides read-your-writes, monotonic reads and monotonic
+ * writes. (A later write there has seen the earlier one, and so replaces it.)
  *
- * What every member has need not be in it, and that is nearly all: it names what is under way. So it is small, as long as no
- * member is away; beyond `SESSION_BYTES_MAX` it is refused (`SessionTooLarge`), never cut.
+ * A token omits the dots that every member has, and lists only those still being replicated. It therefore stays small
+ * unless a member is offline. A token larger than `SESSION_BYTES_MAX` is rejected with `SessionTooLarge`, never
+ * truncated.
  *
  * Source: Terry et al., *Session guarantees for weakly consistent replicated data* (1994).
  */
@@ -16,10 +17,10 @@ import { Clock } from '../../crdts/clock.ts';
 import { HearsayError } from '../../crdts/error.ts';
 import type { PeerClock } from '../sync/peer-clock.ts';
 
-/** Encoded, before it becomes text: fits a header or a cookie. */
+/** The limit before text encoding, chosen so that a token fits in a header or a cookie. */
 export const SESSION_BYTES_MAX = 2_048;
 
-/** What a store of no cluster puts in the place of its own. */
+/** The cluster id in the tokens of a store that has no cluster. */
 export const NO_CLUSTER = '0'.repeat(32);
 
 export interface SessionToken {
@@ -31,7 +32,9 @@ export interface SessionToken {
 const VERSION = 1;
 const CLUSTER_BYTES = 16;
 
-/** Of `seen`, what not every one of `others` has, as far as is known; of a clock that is unknown (undefined), nothing is. */
+/**
+ * Returns the dots of `seen` that at least one of `others` is not known to have. An undefined clock counts as empty.
+ */
 export function notEverywhere(seen: Clock, mine: Clock, others: readonly (PeerClock | undefined)[]): Clock {
   const beyond = seen.minus(mine);
   const rest = new Clock();
@@ -43,7 +46,7 @@ export function notEverywhere(seen: Clock, mine: Clock, others: readonly (PeerCl
   return rest;
 }
 
-/** The token, as bytes. `cluster`: 32 hexadecimal digits. Throws `SessionTooLarge`. */
+/** Encodes a token. `cluster` is 32 hexadecimal digits. Throws `SessionTooLarge`. */
 export function encodeSession(clock: Clock, cluster: string): Uint8Array {
   const writer = new Writer();
   writer.byte(VERSION);
@@ -52,25 +55,27 @@ export function encodeSession(clock: Clock, cluster: string): Uint8Array {
   const bytes = writer.finish();
   if (bytes.length <= SESSION_BYTES_MAX) return bytes;
   const text =
-    `this session takes ${bytes.length} bytes, and ${SESSION_BYTES_MAX} is the most: a member has been away for long, ` +
-    'and much was written meanwhile; read with a quorum instead, or remove that member';
+    `The session token needs ${bytes.length} bytes, but the limit is ${SESSION_BYTES_MAX}. An offline member has missed ` +
+    'many writes. Use a quorum read instead, or remove that member.';
   throw new HearsayError('SessionTooLarge', text, { bytes: bytes.length, limit: SESSION_BYTES_MAX });
 }
 
-/** Throws `InvalidSession` for what `encodeSession` has not made. */
+/** Throws `InvalidSession` if `bytes` is not the output of `encodeSession`. */
 export function decodeSession(bytes: Uint8Array): SessionToken {
   try {
     if (bytes.length > SESSION_BYTES_MAX) throw invalid('it is too long');
     const reader = new Reader(bytes);
     const version = reader.byte();
-    if (version !== VERSION) throw invalid(`it is of version ${version}, and this node knows version ${VERSION}`);
+    if (version !== VERSION) throw invalid(`it has version ${version}, but this node supports version ${VERSION}`);
     const token = { cluster: hex(reader.bytes(CLUSTER_BYTES)), clock: Clock.read(reader) };
-    if (!reader.done) throw invalid('something was added to it');
+    if (!reader.done) throw invalid('it has trailing bytes');
     return token;
   } catch (error) {
-    throw error instanceof HearsayError && error.code === 'InvalidSession' ? error : invalid('it was cut or changed');
+    throw error instanceof HearsayError && error.code === 'InvalidSession'
+      ? error
+      : invalid('it is truncated or corrupt');
   }
 }
 
 export const invalid = (what: string): HearsayError =>
-  new HearsayError('InvalidSession', `this is no session token of this cluster: ${what}`);
+  new HearsayError('InvalidSession', `Invalid session token: ${what}.`);

@@ -1,6 +1,7 @@
 /**
- * Comparing two clocks without sending them: a hash for each of 64 buckets of actors, then the entries of those that
- * differ. Ten thousand ended actors are 110 kB of entries; what two replicas that meet again differ in is a few of them.
+ * Compares two clocks without sending them in full. One side sends a hash for each of 64 buckets of actors, and the
+ * other replies with the entries of the buckets that differ. A clock with 10,000 ended actors takes 110 kB, but two
+ * replicas that reconnect usually differ in only a few entries.
  */
 import { malformed } from '../../crdts/bytes.ts';
 import { Clock } from '../../crdts/clock.ts';
@@ -10,12 +11,12 @@ import { hashOfActor } from '../../crdts/hashed-clock.ts';
 const BUCKETS = 64;
 const HASH_BYTES = 8;
 
-/** Smaller clocks are asked for as a whole: their entries cost no more than the hashes would. */
+/** Clocks up to this size are requested in full, because their entries are no larger than the hashes. */
 const ENTRIES_WITHOUT_DIGEST = 48;
 
 const bucketOf = (actor: Actor): number => actor.charCodeAt(0) % BUCKETS;
 
-/** What to ask with: a hash for each bucket, or nothing, which asks for everything. */
+/** Returns a hash for each bucket, or an empty digest, which requests the whole clock. */
 export function bucketDigest(clock: Clock): Uint8Array {
   return clock.actorCount <= ENTRIES_WITHOUT_DIGEST ? new Uint8Array(0) : hashes(clock);
 }
@@ -34,10 +35,13 @@ function hashes(clock: Clock): Uint8Array {
   return bytes;
 }
 
-/** The entries that a peer with this digest lacks or has otherwise, and a bit for each bucket they fill; empty: all. */
+/**
+ * Returns the entries of the buckets that differ from the peer's digest, and a bitmap of those buckets. An empty bitmap
+ * means all buckets.
+ */
 export function entriesFor(clock: Clock, digest: Uint8Array): { buckets: Uint8Array; entries: Clock } {
   if (digest.length === 0) return { buckets: new Uint8Array(0), entries: clock };
-  if (digest.length !== BUCKETS * HASH_BYTES) throw malformed('a digest of a clock has another length');
+  if (digest.length !== BUCKETS * HASH_BYTES) throw malformed('a clock digest has the wrong length');
   const mine = hashes(clock);
   const buckets = new Uint8Array(BUCKETS / 8);
   for (let i = 0; i < mine.length; i++) {

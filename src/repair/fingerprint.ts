@@ -1,17 +1,20 @@
 /**
- * The fingerprint: a running 128-bit sum of hashes over all live dots. Two replicas with equal clocks and no residue must
- * have equal fingerprints; if not, events were lost (bit rot, a bug), and the guard wakes up (guard.ts).
+ * The fingerprint is a running 128-bit sum of the hashes of all live dots. Two replicas with equal clocks and no
+ * per-record causal context must have equal fingerprints. If they differ, events were lost through bit rot or a bug,
+ * and the consistency guard starts an audit (guard.ts).
  *
- * A sum, not an XOR: with XOR the same dot counted twice vanishes, and unlike mistakes cancel out more easily.
- * A record with a time to live does not count at all: replicas remove expired records at different moments. Whether it has
- * one is a function of its live dots alone, looked at again at each change.
+ * It is a sum and not an XOR. With XOR, a dot counted twice would vanish, and unrelated errors would cancel out more
+ * easily.
+ *
+ * Records with a time to live are excluded, because replicas remove expired records at different times. Whether a
+ * record has one depends only on its live dots, and is re-evaluated at each change.
  */
 import { fromByteString, Writer } from '../../crdts/bytes.ts';
 import { EMPTY_ROW, type Entry, expiryOf, type Row } from '../../crdts/record.ts';
 
 export const FINGERPRINT_BYTES = 16;
 
-/** Paths fall into so many buckets, to find out where two stores differ. */
+/** Paths are hashed into this many buckets, to locate the differences between two stores. */
 export const PATH_BUCKETS = 256;
 
 export const bucketOf = (path: string, hash: (bytes: Uint8Array) => Uint8Array): number =>
@@ -19,10 +22,10 @@ export const bucketOf = (path: string, hash: (bytes: Uint8Array) => Uint8Array):
 
 const writer = new Writer();
 
-/** Those of them that are live count. */
+/** Returns the entries that may count. `#sum` skips those that are not live. */
 const counted = ({ entries }: Row): readonly Entry[] => (expiryOf(entries) === 0 ? entries : EMPTY_ROW.entries);
 
-/** Four 32-bit lanes, each summed on its own: as good as one 128-bit sum, and fast. */
+/** Four 32-bit lanes, summed independently. This is as good as one 128-bit sum, and fast. */
 export class Fingerprint {
   readonly #lanes = new Int32Array(4);
   readonly #hash: (bytes: Uint8Array) => Uint8Array;
@@ -35,7 +38,7 @@ export class Fingerprint {
     }
   }
 
-  /** The record at `path` was `before` and is `after`. */
+  /** Updates the sum for a record that changed from `before` to `after`. */
   change(path: string, before: Row, after: Row): void {
     const gone = counted(before);
     const come = counted(after);

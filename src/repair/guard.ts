@@ -1,35 +1,38 @@
 /**
- * The guard: notices that events were lost, and heals it without ever removing anything.
+ * The consistency guard detects lost events and recovers them. It never removes data.
  *
- * Where neither side has residue or an open round, equal clocks with unequal fingerprints can only mean lost events: bit
- * rot, a bug. Then, on each side:
+ * If neither side has per-record causal context or an unfinished anti-entropy round, equal clocks with different
+ * fingerprints mean that events were lost, through bit rot or a bug. Each side then runs an audit:
  *
- *     alarm ──audit: read all records, sum them up──▶ the sum is not my running sum: I have lost events.
- *       │                                              My clock shrinks to what I hold, all links close, a new actor is
- *       │                                              taken, and peers send me again whatever else there is.
- *       └──▶ the sum is right: I am consistent in myself. Sums of 256 buckets of paths are compared with the peer's, and of
- *            buckets that differ each side copies to the other what it lacks.
+ *     alarm ──audit: sum all records──▶ the sum differs from the running sum: this node lost events.
+ *       │                               It shrinks its clock to the dots it holds, closes all links and takes a new
+ *       │                               actor. Its peers then resend everything else.
+ *       └──▶ the sum matches: this node is self-consistent. It compares the sums of 256 buckets of paths with the
+ *            peer's, and each side copies its records in the differing buckets to the other.
  *
- * ⚑ never-remove: which side is wrong, the one that has a dot or the one that has not, cannot be known. A delete that comes
- * undone is seen and repeated; a lost record is not.
+ * ⚑ never-remove: if only one side has a dot, there is no way to know which side is wrong. A user can notice and repeat
+ * an undone delete, but cannot get back a lost record.
  *
- * No alarm tells of a record that vanished from the disk alone: the running sum, which is stored, has it still. So the same
- * audit goes on all the time, slowly: the *scrub*, from the moment the store is opened. It also holds the records against
- * the dot index, since ghosts and what has a time to live are not in the sum.
+ * A record that vanishes from disk raises no alarm, because the stored running sum still includes it. So the same audit
+ * also runs slowly and continuously from the moment the store opens. This is the *scrub*. It also checks the records
+ * against the dot index, because the sum excludes tombstones and records with a time to live.
  *
- * A pass reads a page at a time, and keeps up with what is written behind it:
+ * A pass reads one page of records at a time and accounts for concurrent writes:
  *
- *     rows: a, b, c │ d, e, …     a write to b changes the pass's sum as it does the running one, a write to d neither now
- *                   at            nor later: it is summed up as it then is
+ *     rows: a, b, c │ d, e, …     a write to b updates the pass's sum as well as the running sum;
+ *                   at            a write to d does not, because the pass will read d's new value
  *
- * A record whose bytes make no sense, or that is not where the index says, may be found by anybody who reads. Reading it
- * throws, so that nobody takes it for one that was deleted; it counts as lost as soon as there is a peer to fetch it from.
+ * Any read may find a record that cannot be decoded or is not where the index says. That read throws, so the record is
+ * not mistaken for a deleted one. The record is treated as lost once a peer is available to resend it.
  *
- * Damaged bytes that make sense, another text say, make the sum wrong, but nobody can tell which record it is; once contents are
- * compared with a peer, the sum itself can (record-repair.ts).
- * Weakness: what has a time to live is not in the sum.
- * Residue of an event that no member has, since whoever had it died before it told, never melts (`status` says `hasResidue`).
- * It is no reason not to compare: what such an event removed is removed at every member, with the record that tells of it.
+ * A corrupt value that still decodes, such as a changed string, makes the sum wrong without showing which record is
+ * affected. Comparing contents with a peer identifies it (record-repair.ts).
+ *
+ * Limitation: the sum does not protect records with a time to live.
+ *
+ * If a node died before replicating an event, causal context that mentions the event is never pruned (`status` reports
+ * `hasResidue`). Fingerprints are still compared in that case, because the record that carries the context applies the
+ * event's removals on every member.
  */
 import type { Dot } from '../../crdts/dot.ts';
 import { PATHS_END } from '../../crdts/engine.ts';
@@ -40,34 +43,37 @@ import { bucketOf, FINGERPRINT_BYTES, Fingerprint, PATH_BUCKETS } from './finger
 import type { Link } from '../sync/link.ts';
 import type { Sender } from '../sync/sender.ts';
 
-/** Records read in one tick of an audit or a copy: about 10 ms. */
+/** Records read per tick of an audit or a copy, about 10 ms of work. */
 const ROWS_A_TICK = 1_000;
-/** Of a scrub: about 2 ms, or as much as these many bytes take. */
+/** Limits for one page of a scrub, about 2 ms of work. */
 const SCRUB_ROWS = 200;
 const SCRUB_BYTES = 256 * 1024;
-/** Where more was written since the last page of a scrub, the next one waits: to put much that is new in order takes tens of milliseconds. */
+/**
+ * A scrub skips its turn if there were more changes since its last page. Sorting many new keys takes tens of
+ * milliseconds.
+ */
 const SCRUB_CHANGES_MAX = 1_000;
-/** One page in so many is read all the same. */
+/** A scrub still reads a page once in this many turns. */
 const SCRUB_WAITS_MAX = 10;
-/** Damaged records that are told one by one. */
+/** The maximum number of corrupt records that are tracked and logged individually. */
 const CORRUPT_MAX = 1_000;
 const BUCKETS = PATH_BUCKETS;
 /** Bytes of copied records in one message. */
 const COPY_BYTES = 48 * 1024;
 
-/** A reading of all records, then of the whole dot index. */
+/** A scan of all records, followed by a scan of the dot index. */
 interface Pass {
-  /** All paths before this one are summed up. */
+  /** The sum covers all paths before this one. */
   at: Path;
-  /** Once that is all of them: dots up to this one have been looked for where the index says. */
+  /** The last dot checked in the index scan. */
   after: Dot | undefined;
   readonly sum: Fingerprint;
-  /** Of an audit, which somebody waits for; a scrub has none. */
+  /** Per-bucket sums for an audit. Null for a scrub. */
   readonly buckets: readonly Fingerprint[] | null;
 }
 
 interface PeerSums {
-  /** null: not told yet. */
+  /** Null until the peer has sent its sums. */
   readonly sums: Uint8Array | null;
   readonly isAnswerWanted: boolean;
 }
@@ -86,16 +92,19 @@ export class Guard {
   readonly #senderOf: (link: Link) => Sender;
   #pass: Pass | null = null;
   #scrubMs: number;
-  /** Since the last page of a scrub, or the last time that it waited. */
+  /** Changes since the scrub last read a page or skipped a turn. */
   #changeCount = 0;
   #scrubWaits = 0;
-  /** Records that somebody has found damaged. */
+  /** The paths of records found to be corrupt. */
   readonly #corrupt = new Set<Path>();
-  /** Links to tell the buckets to when the audit is done, and what they have told of theirs. */
+  /** The links that get the bucket sums when the audit ends, with any sums that they have sent. */
   readonly #peers = new Map<Link, PeerSums>();
   readonly #copying: Copying[] = [];
 
-  /** `lost`: called when events were lost here; `isRepair`: what is damaged was looked for, and an operator wants it healed. */
+  /**
+   * `lost` is called when this store has lost events. Its argument `isRepair` is true if an operator requested the
+   * repair.
+   */
   constructor(
     core: Core,
     hash: (bytes: Uint8Array) => Uint8Array,
@@ -112,7 +121,7 @@ export class Guard {
     this.#scrubMs = nowMs;
   }
 
-  /** Something was found out, and is not done with. A scrub is no reason for anybody to wait. */
+  /** Whether an audit or a copy is in progress. A scrub does not count. */
   get isBusy(): boolean {
     return (this.#pass !== null && this.#pass.buckets !== null) || this.#copying.length > 0;
   }
@@ -122,17 +131,17 @@ export class Guard {
     return this.isBusy || this.#canHeal() ? monoMs : this.#scrubMs;
   }
 
-  /** Equal clocks, unequal fingerprints. */
+  /** Starts an audit. Called when a peer has an equal clock but a different fingerprint. */
   alarm(link: Link): void {
     if (this.#peers.has(link)) return;
     this.#core.count('guard: alarm');
-    this.#core.log('error', 'replicas with equal clocks differ: events were lost here or there; checking', {
+    this.#core.log('error', 'equal clocks but different fingerprints; checking for lost events', {
       node: link.info?.node,
     });
     this.#begin(link, { sums: null, isAnswerWanted: true });
   }
 
-  /** The peer is consistent in itself, and these are its sums. */
+  /** Handles the bucket sums of a peer that has passed its own audit. */
   buckets(link: Link, sums: Uint8Array, isAnswer: boolean): void {
     this.#begin(link, { sums, isAnswerWanted: !isAnswer });
   }
@@ -142,7 +151,7 @@ export class Guard {
     for (let i = this.#copying.length - 1; i >= 0; i--) if (this.#copying[i]?.link === link) this.#copying.splice(i, 1);
   }
 
-  /** In place of a scrub, which may have passed by before the damage was done. */
+  /** Starts an audit in place of any scrub, which may have read a record before it became corrupt. */
   #begin(link: Link, peer: PeerSums): void {
     this.#peers.set(link, peer);
     if ((this.#pass?.buckets ?? null) !== null) return;
@@ -153,7 +162,7 @@ export class Guard {
     return { at: '', after: undefined, sum: new Fingerprint(this.#hash), buckets };
   }
 
-  /** The record at `path` has changed, and with it the running sum, by so much. */
+  /** Called when a change to the record at `path` has changed the running sum by `difference`. */
   changed(path: Path, difference: Fingerprint): void {
     this.#changeCount++;
     const pass = this.#pass;
@@ -166,7 +175,7 @@ export class Guard {
     return bucketOf(path, this.#hash);
   }
 
-  /** Goes on with what is under way, a page at a time. */
+  /** Advances the work in progress by one page. */
   tick({ monoMs }: Now): void {
     if (this.heal()) return;
     const isTime = monoMs >= this.#scrubMs;
@@ -178,7 +187,7 @@ export class Guard {
     if (copying !== undefined && this.#senderOf(copying.link).hasRoom) this.#copySome(copying);
   }
 
-  /** True: it would be in the way of those who write. */
+  /** Returns true if the scrub should skip this turn to avoid slowing down writes. */
   #putOffScrub(): boolean {
     const isMuchWritten = this.#changeCount > SCRUB_CHANGES_MAX;
     this.#changeCount = 0;
@@ -218,7 +227,7 @@ export class Guard {
     if (!areIndexed) return this.#recover();
     if (isPageFull) return;
     pass.at = PATHS_END;
-    // Without what is damaged it cannot be right, and that waits for a peer.
+    // The sum cannot match while records are corrupt, and their recovery is waiting for a peer.
     if (this.#corrupt.size > 0) this.#pass = null;
     else if (!pass.sum.equals(this.#running().bytes())) this.#recover();
   }
@@ -231,17 +240,20 @@ export class Guard {
 
   // ---------------------------------------------------------------- lost events
 
-  /** The record at `path` cannot be read, or is not where the index says that it is. */
+  /** Reports that the record at `path` is unreadable or is not where the index says. */
   corrupt(path: Path): void {
     if (this.#corrupt.has(path) || this.#corrupt.size >= CORRUPT_MAX) return;
     this.#corrupt.add(path);
     this.#core.count('guard: record damaged');
-    this.#core.log('error', 'the disk has damaged a record; it is fetched again from the next peer that is connected', {
+    this.#core.log('error', 'corrupt record; it will be fetched from the next connected peer', {
       path,
     });
   }
 
-  /** What is damaged counts as lost, once somebody is there who may have it; true then. What this node says of itself it can write anew. */
+  /**
+   * Starts recovery of corrupt records if a peer is connected, and returns true if it did. A corrupt system record
+   * needs no peer, because the node can rewrite its own.
+   */
   heal(): boolean {
     if (!this.#canHeal()) return false;
     this.#recover();
@@ -249,8 +261,8 @@ export class Guard {
   }
 
   /**
-   * An operator has found damage, and wants it healed now. False when no member is connected: then nobody could send again
-   * what is lost, and nothing is done.
+   * Starts recovery at an operator's request. Returns false and does nothing if no member is connected to resend the
+   * lost data.
    */
   repair(): boolean {
     const isMet = [...this.#core.links.values()].some((link) => link.isReady && link.info?.role === 'member');
@@ -270,7 +282,7 @@ export class Guard {
     this.#peers.clear();
     this.#corrupt.clear();
     this.#core.count('guard: events lost here');
-    this.#core.log('error', 'events were lost from this store; fetching them again from the peers', {});
+    this.#core.log('error', 'this store lost events; fetching them from peers', {});
     this.#lost(isRepair);
   }
 
@@ -283,7 +295,7 @@ export class Guard {
     for (const [link, { sums: theirs, isAnswerWanted }] of this.#peers) {
       if (!link.isReady) continue;
       if (isAnswerWanted) link.say({ type: 'buckets', shard, sums, isAnswer: theirs !== null }, this.#core.batch());
-      // Without the peer's sums this is done once more, when its answer brings them.
+      // The comparison runs again when the peer's sums arrive.
       if (theirs === null) continue;
       const differing = buckets.flatMap((bucket, i) =>
         bucket.equals(theirs.subarray(i * FINGERPRINT_BYTES, (i + 1) * FINGERPRINT_BYTES)) ? [] : [i],

@@ -1,22 +1,25 @@
 /**
- * Mending: values that a disk has changed into others that make sense too.
+ * Repairs values that are corrupt but still decode.
  *
- * Which record it is, no single copy can tell: only that its records do not sum up to the running fingerprint any more, which was
- * kept as they were written. That sum says more than it seems. When the guard compares contents with a peer and the two hold one
- * dot with different payloads, then the difference of the hashes of the two either is exactly what the sum lacks, or it is not:
+ * A single replica cannot tell which record is affected. It only sees that its records do not add up to the running
+ * fingerprint, which was maintained as they were written. That difference can verify a repair. When the consistency
+ * guard compares contents with a peer, both may hold the same dot with different payloads. The peer's payload is
+ * correct if it accounts exactly for the difference:
  *
- *     owed = running sum − sum over the records          by how much the sum is wrong since the damage was found
- *     h(theirs) − h(mine) = owed                         128 bits of proof that theirs is what was written here, too
+ *     owed = running sum − sum over the records          the error in the sum when the corruption was found
+ *     h(theirs) − h(mine) = owed                         128-bit proof that the peer's value was also written here
  *
- * ⚑ proof: nothing is replaced without it, so a peer whose own disk is damaged changes nothing here. Several damaged values are
- * proven one by one if possible, else all that a peer holds differently together. What has a time to live is in no sum: no sum can
- * prove it, neither alone nor among others.
+ * ⚑ proof: no value is replaced without this proof, so a peer with a corrupt disk changes nothing here. Each candidate
+ * is tested alone first, and then all of a peer's candidates together. Records with a time to live are not in the sum,
+ * so they can never be proven.
  *
- * What comes back from peers meanwhile may have been lost with it, and then takes its share off what is owed; or it had been
- * replaced here, and peers did not know. So the proof may be with all of that or without. Where other things happen to damaged
- * records meanwhile (they are overwritten, say), nothing can be proven any more, and nothing is done.
+ * Events that peers resend meanwhile are ambiguous. An event that was lost in the same incident reduces `owed`. An
+ * event that had been replaced here, without the peers knowing, does not. So the proof is tried both with and without
+ * all resent events. If a corrupt record changes in another way meanwhile, for example by an overwrite, no proof is
+ * possible and nothing is repaired.
  *
- * All that is stored beside the fingerprint until it is done: a node is often started anew when something is wrong with it.
+ * This state is stored beside the fingerprint until the repair ends, because operators often restart a node that has a
+ * problem.
  */
 import { Reader, Writer } from '../../crdts/bytes.ts';
 import { Clock } from '../../crdts/clock.ts';
@@ -31,28 +34,28 @@ interface Candidate {
   readonly path: Path;
   readonly mine: Entry;
   readonly theirs: Entry;
-  /** By how much it would change the sum. */
+  /** How replacing `mine` with `theirs` would change the sum. */
   readonly change: Fingerprint;
 }
 
-/** Of one peer: more would be a disk that is no good any more. */
+/** Limits per peer. More differences than this indicate a failing disk. */
 const CANDIDATES_MAX = 1_000;
 const CANDIDATES_BYTES_MAX = 8 * 2 ** 20;
 
 export class RecordRepair {
   readonly #engine: Engine;
   readonly #hash: (bytes: Uint8Array) => Uint8Array;
-  /** What the sum over the records lacks. */
+  /** The running sum minus the sum over the records. */
   readonly owed: Fingerprint;
-  /** What was known then, was not held, and has come back since. */
+  /** The sum of the events in `known` that were not held and have since been resent. */
   readonly #returned: Fingerprint;
-  /** What had been seen when the damage was found. */
+  /** The clock when the corruption was found. */
   readonly known: Clock;
-  /** Of each peer, by dot: it may be asked to compare again and again. */
+  /** Candidates per peer, keyed by dot because a comparison may be repeated. */
   readonly #candidates = new Map<Link, Map<string, Candidate>>();
   #isReplacing = false;
 
-  /** `owed`: not zero. Takes it over, and the others. */
+  /** `owed` must not be zero. Takes ownership of `owed`, `known` and `returned`. */
   constructor(
     engine: Engine,
     hash: (bytes: Uint8Array) => Uint8Array,
@@ -67,7 +70,7 @@ export class RecordRepair {
     this.known = known;
   }
 
-  /** As it was when it was stored; null for what `bytes` did not write. */
+  /** Decodes the output of `bytes`. Returns null if `stored` is malformed. */
   static restored(engine: Engine, hash: (bytes: Uint8Array) => Uint8Array, stored: Uint8Array): RecordRepair | null {
     try {
       const reader = new Reader(stored);
@@ -87,12 +90,12 @@ export class RecordRepair {
     return writer.finish();
   }
 
-  /** Nothing is owed any more. */
+  /** True once the whole difference is accounted for. */
   get isDone(): boolean {
     return this.owed.isZero || this.owed.equals(this.#returned.bytes());
   }
 
-  /** A record changed. What was lost and comes back was part of what is owed. */
+  /** Called when a record changes. Tracks resent events, which may be part of `owed`. */
   changed(path: Path, before: Row, after: Row): void {
     if (this.#isReplacing) return;
     const come = after.entries.filter(
@@ -101,7 +104,7 @@ export class RecordRepair {
     if (come.length > 0) this.#returned.add(this.#changeOf(path, EMPTY_ROW.entries, come));
   }
 
-  /** A peer that is consistent in itself holds these; returns how many values were mended. */
+  /** Compares records from a self-consistent peer with the local ones. Returns the number of values repaired. */
   offered(link: Link, records: readonly SentRecord[]): number {
     const candidates = this.#candidates.get(link) ?? new Map<string, Candidate>();
     this.#candidates.set(link, candidates);
@@ -115,7 +118,7 @@ export class RecordRepair {
         const change = this.#changeOf(path, [mine], [theirs]);
         bytes += mine.body.length + theirs.body.length;
         if (change.isZero || bytes > CANDIDATES_BYTES_MAX) continue;
-        // A copy: it is a part of the message that brought it, which may be large.
+        // Copy the payload, because it is a view of a message that may be large.
         const kept = { ...theirs, body: theirs.body.slice() };
         candidates.set(formatDot(mine.actor, mine.n), { path, mine, theirs: kept, change });
       }
@@ -161,7 +164,7 @@ export class RecordRepair {
   }
 }
 
-/** The same event, and not the same bytes. */
+/** Whether two live entries for the same event differ in content. */
 const isOtherwise = (mine: Entry, theirs: Entry): boolean =>
   mine.kind === 'live' &&
   theirs.kind === 'live' &&
