@@ -7,7 +7,7 @@
  *             with a push and then `fetched`); succeeds when they have replied and their records are durable here,
  *             which also performs read repair
  *     clock   succeeds when the local durable clock contains the session's clock and this replica has everything that
- *             all members have; a replica that may not (a leaf, a new or restarted member) reads all keys from one member
+ *             all members have; if it may not (a leaf, a new or restarted member), it reads all keys from one member
  *
  * This replica counts as one copy if it is a member. For a read of several copies, it counts only once it has caught up
  * after starting, because it may lack writes that it once acknowledged. The members that count are fixed when the

@@ -1,4 +1,4 @@
-/** Flushes a file or a directory to the disk, by path. A failure is reported, unless the platform cannot sync directories. */
+/** Syncs a file or a directory by path. A failure is reported, unless the platform cannot sync directories. */
 import { closeSync, fsyncSync, openSync } from 'node:fs';
 import { open } from 'node:fs/promises';
 import { isFull, storageFailed, storageFull } from './storage-errors.ts';

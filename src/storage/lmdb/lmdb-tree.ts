@@ -6,7 +6,7 @@
  * transaction is on disk and reads see it.
  *
  * This file works around three pitfalls of lmdb-js:
- *   - A put that throws inside a batch leaves the earlier puts in the transaction. Keys are therefore validated at `put`.
+ *   - A put that throws inside a batch leaves the earlier puts in the transaction. So keys are validated at `put`.
  *   - A failed commit reports its cause in a second promise, `commitError`, which must be handled.
  *   - A key encoder must throw RangeError if a key does not fit. Otherwise long bounds are silently truncated.
  */

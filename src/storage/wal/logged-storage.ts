@@ -19,7 +19,8 @@
  *
  * Two kinds of commit bypass the WAL and go directly to LMDB, once everything logged before them is checkpointed. The
  * first few commits do, so that a process that writes little never creates a WAL. Large commits of large values do,
- * because LMDB writes them just as fast and the WAL would write them a second time.
+ * because LMDB writes them just as fast and the WAL would write them a second time. For 5 MB batches of 10 kB values
+ * that are inserted and then overwritten, this saves about a third of the CPU time and of the bytes written.
  */
 import { HearsayError } from '../../../crdts/error.ts';
 import { checkKey, KEY_BYTES_MAX, type Key, type RangeOptions } from '../../../crdts/store.ts';
