@@ -1,4 +1,4 @@
-/** What people type, made exact: values, durations, counts. A value that would be stored as something else is refused. */
+/** Parses command-line values, durations and counts. A value that could not be stored exactly is rejected. */
 import { readFileSync } from 'node:fs';
 import { InvalidArgumentError } from 'commander';
 import { parseJson } from '../src/client/index.ts';
@@ -13,20 +13,21 @@ const INTEGER = /^-?\d+$/;
 const DURATION = /^(\d+(?:\.\d+)?)(ms|s|m|h|d)$/;
 const MS = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 } as const;
 
-/** Over 2,700 years. Added to the time of now it is a number that is still exact. */
+/** Over 2,700 years. The current time plus this duration is still a safe integer. */
 const DURATION_MS_MAX = 1_000_000 * MS.d;
 
 const LEVEL = /^(one|two|three|quorum|all|[1-9]\d*)$/;
 
-/** A number in whatever form, alone: 12, 007, 1.10, 1234e5. */
+/** Matches a single number in any notation: 12, 007, 1.10, 1234e5. */
 const NUMERIC = /^\s*[-+]?\.?\d[\d.]*(e[-+]?\d+)?\s*$/i;
 
 /**
- * JSON where the text is JSON, else text; `-` reads it from standard input. With `isText` nothing is taken for JSON.
+ * Parses `text` as JSON if it is valid JSON, and otherwise returns it as a string. `-` reads standard input. With
+ * `isText`, the result is always a string.
  *
- * What is typed comes back as it was: a number that would be written otherwise, as 1.10 and 1234e5 would, is text. One that no
- * double keeps could be meant as either, and is refused. To a number a pipe adds a line end, and the spaces of a column: only `isText` keeps
- * them. Any other text stays as it came, to the last line end.
+ * A value reads back as it was typed, so a number that JSON would reformat (1.10, 1234e5) becomes a string. A number
+ * that a double cannot represent is ambiguous and is rejected. Whitespace around a piped number is trimmed unless
+ * `isText` is set. Other piped text is kept unchanged, including its final line ending.
  */
 export function parseValue(text: string, isText: boolean): Json {
   const isPiped = text === '-';
@@ -43,12 +44,12 @@ export function parseValue(text: string, isText: boolean): Json {
   return typeof value === 'number' && JSON.stringify(value) !== source ? source : value;
 }
 
-/** Text may be in braces. More often it was to be JSON, and a quote is missing, or was taken away by the shell. */
+/** Warns if the string looks like JSON. Usually a quote is missing or the shell removed it. */
 function asText(source: string, { message }: SyntaxError): string {
   if (isLikeJson(source.trim())) {
-    note(`taken for text, since it is not JSON: ${message.replace(/\s+/g, ' ')}`);
+    note(`Treating the value as a string because it is not valid JSON: ${message.replace(/\s+/g, ' ')}`);
     if (!source.includes('"'))
-      note('Did the shell take away the quotes? In PowerShell before 7.3 they are written \\".');
+      note('Did the shell remove the quotes? In PowerShell before 7.3, write each quote as \\".');
   }
   return source;
 }
@@ -57,19 +58,20 @@ const isLikeJson = (text: string): boolean =>
   (text.startsWith('{') && text.endsWith('}') && text.includes(':')) ||
   (text.startsWith('[') && text.endsWith(']') && /["{,]/.test(text));
 
-/** What `parseJson` throws. */
+/** The error that `parseJson` throws for an inexact number. */
 interface RefusedNumber {
-  readonly message: string;
   readonly facts: { readonly number: string; readonly isWhole: boolean };
 }
 
-function numberFailure({ message, facts: { number, isWhole } }: RefusedNumber): Failure {
-  const text = message.replace(/: .*/s, '');
+function numberFailure({ facts: { number, isWhole } }: RefusedNumber): Failure {
+  const text = isWhole
+    ? `${number} has more digits than a JSON number can hold.`
+    : `${number} is too large for a JSON number.`;
   const bigint = isWhole ? `as a bigint, '{"$bigint":"${number}"}', or ` : '';
-  return usageFailure(text, `Store it ${bigint}as text with --string.`);
+  return usageFailure(text, `Store it ${bigint}as a string with --string.`);
 }
 
-/** All of standard input. Bytes that are no text would be stored as other ones. */
+/** Reads all of standard input. Rejects invalid text, because decoding it would change the bytes. */
 function readInput(isText: boolean): string {
   const bytes = readFileSync(0);
   const isMarked = /^(fffe|feff)/.test(bytes.toString('hex', 0, 2));
@@ -78,47 +80,47 @@ function readInput(isText: boolean): string {
     text = decodeText(bytes, isMarked ? undefined : 'utf-8');
   } catch (error) {
     throw usageFailure(
-      `what came on standard input cannot be understood: ${(error as Error).message}`,
-      `Save it as UTF-8. If it is of an older Windows program: iconv -f WINDOWS-1252 -t UTF-8 FILE. Bytes are stored as {"$bytes":"…"}, in base64: base64 -w0 FILE | sed 's/.*/{"$bytes":"&"}/'`,
+      `Cannot decode standard input. ${(error as Error).message}`,
+      `Save it as UTF-8. To convert a file from an older Windows program: iconv -f WINDOWS-1252 -t UTF-8 FILE. To store binary data, use {"$bytes":"…"} with base64: base64 -w0 FILE | sed 's/.*/{"$bytes":"&"}/'`,
     );
   }
   if (isText || !HAS_ZEROS_BETWEEN.test(text)) return text;
   throw usageFailure(
-    'what came on standard input looks like UTF-16 without a mark: there is a zero beside each character',
-    'Save it as UTF-8. If the zeros are meant: --string.',
+    'Standard input looks like UTF-16 without a byte-order mark: every second byte is zero.',
+    'Save it as UTF-8, or add --string to keep the zero bytes.',
   );
 }
 
-/** Text may have zeros, but hardly these. */
+/** Matches text in which every second character is NUL, which is almost certainly UTF-16. */
 const HAS_ZEROS_BETWEEN = /^(?:(?:[^\0]\0){2,}|(?:\0[^\0]){2,})$/;
 
-/** `30s`, `10m`, `1.5h` in ms. */
+/** Converts a duration such as `30s`, `10m` or `1.5h` to milliseconds. */
 export function parseDuration(text: string): number {
   const [, number, unit] = DURATION.exec(text) ?? [];
   if (unit === undefined)
-    throw new InvalidArgumentError('It must be a number with its unit: 500ms, 30s, 10m, 2h or 7d.');
+    throw new InvalidArgumentError('It must be a number with a unit, such as 500ms, 30s, 10m, 2h or 7d.');
   const ms = Number(number) * MS[unit as keyof typeof MS];
   if (ms <= DURATION_MS_MAX) return ms;
-  throw new InvalidArgumentError('It must be at most 1000000d. What is to stay for ever has none.');
+  throw new InvalidArgumentError('It must be at most 1000000d. For no expiry, omit --ttl.');
 }
 
-/** How long to wait: from 1 ms to so many minutes. */
+/** Returns a parser for a timeout between 1 ms and `minutesMax` minutes. */
 export function parseTimeout(minutesMax: number): (text: string) => number {
   return (text) => {
     const ms = Math.ceil(parseDuration(text));
     if (ms >= 1 && ms <= minutesMax * MS.m) return ms;
-    throw new InvalidArgumentError(`It must be a time to wait, from 1ms to ${minutesMax}m.`);
+    throw new InvalidArgumentError(`It must be a duration from 1ms to ${minutesMax}m.`);
   };
 }
 
-/** How often: from 100 ms to an hour. */
+/** Parses a refresh interval between 100 ms and one hour. */
 export function parseInterval(text: string): number {
   const ms = parseDuration(text);
   if (ms >= 100 && ms <= MS.h) return ms;
-  throw new InvalidArgumentError('It must be a time between two looks, from 100ms to 1h.');
+  throw new InvalidArgumentError('It must be a duration from 100ms to 1h.');
 }
 
-/** A whole number from `min` to `max`. */
+/** Returns a parser for an integer from `min` to `max`. */
 export function parseCount(min: number, max: number): (text: string) => number {
   return (text) => {
     const number = INTEGER.test(text) ? Number(text) : Number.NaN;
@@ -127,11 +129,11 @@ export function parseCount(min: number, max: number): (text: string) => number {
   };
 }
 
-/** How many members. */
+/** Parses a quorum level. */
 export function parseLevel(text: string): string {
   if (LEVEL.test(text)) return text;
-  throw new InvalidArgumentError('It must be one, two, three, quorum, all, or a number from 1.');
+  throw new InvalidArgumentError('It must be one, two, three, quorum, all, or a positive whole number.');
 }
 
-/** For options that may be given several times. */
+/** Collects the values of a repeatable option. */
 export const collect = (value: string, before: readonly string[] = []): readonly string[] => [...before, value];

@@ -1,6 +1,6 @@
 /**
- * The commands' way to a running node: `hearsay/client`, on node:http. The platform's own `fetch` costs every command 30 ms
- * at its start, refuses some ports, and knows no exception for the certificate of a node on this machine.
+ * Connects commands to a running node with `hearsay/client` over node:http. The built-in `fetch` is not used: it adds
+ * 30 ms to every start, blocks some ports, and cannot skip certificate checks for a local node.
  */
 import { type IncomingMessage, request as httpRequest } from 'node:http';
 import { request as httpsRequest } from 'node:https';
@@ -12,7 +12,7 @@ import { readText } from './text-file.ts';
 
 export interface NodeAddress {
   readonly url: string;
-  /** The file of a token; default: HEARSAY_TOKEN, if it is set. */
+  /** The file that holds the token. Default: the value of HEARSAY_TOKEN, if set. */
   readonly tokenFile?: string;
 }
 
@@ -20,17 +20,17 @@ export function connect({ url, tokenFile }: NodeAddress): Client {
   return new Client(parseNodeUrl(url), { fetch: overNodeHttp, token: tokenOf(tokenFile) });
 }
 
-/** `localhost:7717`, `localhost` and `http://localhost:7717/` alike. Throws a usage failure. */
+/** Accepts `localhost:7717`, `localhost` or `http://localhost:7717/`. Throws a usage failure for an invalid URL. */
 export function parseNodeUrl(text: string): URL {
   try {
     return nodeUrl(text);
   } catch (error) {
-    if (error instanceof ClientError) throw usageFailure(`'${text}' is not the URL of a node`, URL_HINT);
+    if (error instanceof ClientError) throw usageFailure(`'${text}' is not a valid node URL.`, URL_HINT);
     throw error;
   }
 }
 
-const URL_HINT = 'It looks like http://127.0.0.1:7717';
+const URL_HINT = 'Example: http://127.0.0.1:7717';
 
 function tokenOf(file: string | undefined, env = process.env): string | undefined {
   const text = file === undefined ? env['HEARSAY_TOKEN'] : readText(file);
@@ -43,10 +43,10 @@ const overNodeHttp: Fetch = (target, { method, headers, body, signal }) => {
   const bytes = body === undefined ? undefined : Buffer.from(body);
   return new Promise((resolve, reject) => {
     const request = (isTls ? httpsRequest : httpRequest)({
-      // Brackets around an IPv6 address belong to URLs only.
+      // node:http expects an IPv6 address without the URL's brackets.
       host: url.hostname.replace(/^\[|\]$/g, ''),
       port: url.port === '' ? (isTls ? 443 : 80) : Number(url.port),
-      // A certificate names the machine as others know it; here nobody is in between.
+      // The certificate has the machine's public name, and a loopback connection cannot be intercepted on the network.
       ...(isTls && isLoopbackHost(url.hostname) && { rejectUnauthorized: false }),
       method,
       path: url.pathname + url.search,

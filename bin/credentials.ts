@@ -1,15 +1,16 @@
 /**
- * The secrets a node starts with: where they come from, where the cluster key is kept, and when a new one is made.
+ * The secrets that a node starts with: where they come from, where the cluster key is saved, and when a new one is
+ * created.
  *
- *     --key-file, HEARSAY_KEY or --ask-key ──▶ saved to DIR/cluster.key once it works; the next start needs nothing
+ *     --key-file, HEARSAY_KEY or --ask-key ──▶ saved to DIR/cluster.key once it works; later starts need no key
  *     DIR/cluster.key ───────────────────────▶ used
- *     none, and it shall be reached by others ▶ a new directory that joins nobody founds a cluster, with a new key
+ *     no key, but the options need one ──────▶ a new directory without --join creates a cluster with a new key
  *
- * Never an argument: arguments can be read by everybody on the machine.
+ * A secret is never a command-line argument, because every user of the machine can read those.
  *
- * To found a cluster takes several steps: the key, the store, its first entry. `DIR/cluster.founding` has the key from before
- * the first to after the last, so that a start that is killed in between can simply be repeated. One that fails (the port is
- * taken) takes it back: the next one may be meant to join others.
+ * Creating a cluster takes several steps: the key, the store, and its first entry. `DIR/cluster.founding` holds the key
+ * until the last step is done, so a start that is killed in between can be repeated. A start that fails (for example,
+ * the port is in use) removes the file, because the next start may be meant to join an existing cluster.
  */
 import { existsSync, mkdirSync, rmSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
@@ -36,30 +37,30 @@ export interface CredentialOptions {
   readonly keyFile?: string;
   readonly askKey?: boolean;
   readonly tokenFile?: string;
-  /** It is to found a cluster, whoever else is there. */
+  /** Create a new cluster, even if another one is found. */
   readonly new?: boolean;
   readonly join?: readonly string[];
-  /** To look for other clusters on the LAN first, on this port or the usual one. */
+  /** Look for other clusters on the LAN first, on `lanPort` or the default port. */
   readonly lan?: boolean;
   readonly lanPort?: number;
-  /** What needs a key: for the message. undefined: nothing does. */
+  /** The option that requires a key, for error messages. Undefined if no key is required. */
   readonly keyNeeded: string | undefined;
 }
 
 export interface Credentials {
   readonly key?: ClusterKey;
   readonly token?: string;
-  /** The key was made just now: the line that joins the cluster is to be shown. */
+  /** The key was just generated, so the command that joins the cluster should be printed. */
   readonly isNewKey: boolean;
-  /** This node founds the cluster, and waits for nobody. */
+  /** This node creates the cluster and does not wait for other members. */
   readonly isFounding: boolean;
-  /** To be called when the node is ready: the key is the right one, and is kept. */
+  /** Saves the key. Call it when the node is ready, which proves that the key is correct. */
   readonly keep: () => void;
-  /** To be called when the store does not open: no cluster was founded. */
+  /** Undoes the creation of the cluster. Call it if the store fails to open. */
   readonly giveUp: () => void;
 }
 
-/** What to type on another machine. `url`: whom to join; null: the LAN tells. */
+/** Returns the command to run on another machine. `url` is the node to join, or null to use LAN discovery. */
 export function inviteLine(startCommand: string, key: ClusterKey, url: string | null): string {
   const isHere = url !== null && isLoopbackHost(new URL(url).hostname);
   const how = url === null ? '--lan' : `${isHere ? '' : '--host 0.0.0.0 '}--join ${url}`;
@@ -69,9 +70,9 @@ export function inviteLine(startCommand: string, key: ClusterKey, url: string | 
 export const keyFileOf = (dir: string): string => join(dir, 'cluster.key');
 const foundingFileOf = (dir: string): string => join(dir, 'cluster.founding');
 
-/** Whether a store is there that was in use. One whose first start has failed is as good as none. */
+/** Whether the directory holds a store that has been used. A store whose first start failed does not count. */
 async function holdsStore(dir: string): Promise<boolean> {
-  // What LMDB calls its file.
+  // LMDB's data file.
   if (!existsSync(join(dir, 'data.mdb'))) return false;
   try {
     const store = await openReadOnly({ dir });
@@ -79,22 +80,25 @@ async function holdsStore(dir: string): Promise<boolean> {
     await store.close();
     return actors > 0;
   } catch (error) {
-    // What is wrong with one that cannot be read is said when it is opened.
+    // An unreadable store counts as used. Opening it reports the error.
     return (error as HearsayError).code !== 'StorageMissing';
   }
 }
 
-/** Everything that is needed, or a failure that says what to do. Writes down a founding, with its key. */
+/** Returns the credentials, or throws a failure with a hint. Writes `cluster.founding` if it creates a cluster. */
 export async function credentialsOf(options: CredentialOptions, env = process.env): Promise<Credentials> {
   if (options.role === 'leaf') return leafCredentials(options, env);
   if (options.tokenFile !== undefined || (env['HEARSAY_TOKEN'] ?? '') !== '') {
-    throw usageFailure('a token is what a leaf proves', 'Add --role leaf, or start a member with the cluster key.');
+    throw usageFailure(
+      'Only a leaf authenticates with a token.',
+      'Add --role leaf, or start a member with the cluster key.',
+    );
   }
   const given = await givenKey(options, env);
   const saved = existsSync(keyFileOf(options.dir)) ? keyIn(keyFileOf(options.dir)) : undefined;
   if (given !== undefined && saved !== undefined && given.text() !== saved.text()) throw otherKey(options.dir);
   const { dir, join: urls = [] } = options;
-  // Who is to join others does not go on with it.
+  // With --join, an interrupted attempt to create a cluster is not resumed.
   const isBegun = existsSync(foundingFileOf(dir)) && (options.new === true || urls.length === 0);
   const key = given ?? saved ?? (isBegun ? keyIn(foundingFileOf(dir)) : undefined);
   if (key !== undefined) {
@@ -107,7 +111,7 @@ export async function credentialsOf(options: CredentialOptions, env = process.en
 
 const NOTHING: Credentials = { isNewKey: false, isFounding: false, keep: () => {}, giveUp: () => {} };
 
-/** As `loadKey`; says which file it is that holds no key. */
+/** Like `loadKey`, but an `InvalidKey` error names the file. */
 function keyIn(file: string): ClusterKey | undefined {
   try {
     return loadKey({ file });
@@ -121,40 +125,44 @@ async function givenKey({ keyFile, askKey, dir }: CredentialOptions, env: NodeJS
   if (askKey !== true) {
     const inVariable = env['HEARSAY_KEY'] !== undefined && keyFile === undefined ? loadKey({ env }) : undefined;
     delete env['HEARSAY_KEY'];
-    // That of the directory is looked at later: it is no other one.
+    // The directory's own key file is read later and does not count as a given key.
     return keyFile === undefined || resolve(keyFile) === keyFileOf(dir) ? inVariable : keyIn(keyFile);
   }
-  if (keyFile !== undefined) throw usageFailure('the key comes from --key-file or --ask-key, not both');
+  if (keyFile !== undefined) throw usageFailure('--key-file and --ask-key cannot be used together.');
   delete env['HEARSAY_KEY'];
-  return parseKey(await promptHidden('cluster key: '));
+  return parseKey(await promptHidden('Cluster key: '));
 }
 
 function leafCredentials({ tokenFile, keyFile, askKey, lan }: CredentialOptions, env: NodeJS.ProcessEnv): Credentials {
   if (keyFile !== undefined || askKey === true || (env['HEARSAY_KEY'] ?? '') !== '') {
     throw usageFailure(
-      'a leaf never holds the cluster key',
-      'Give it a token, which "hearsay token create" prints: --token-file, or HEARSAY_TOKEN.',
+      'A leaf must not have the cluster key.',
+      'Create a token with "hearsay token create" and pass it with --token-file or HEARSAY_TOKEN.',
     );
   }
-  if (lan === true) throw usageFailure('a leaf is told whom to join', 'Use --join instead of --lan.');
+  if (lan === true) throw usageFailure('A leaf cannot use LAN discovery.', 'Use --join instead of --lan.');
   const variable = env['HEARSAY_TOKEN'] ?? '';
   delete env['HEARSAY_TOKEN'];
   const token = tokenFile === undefined ? variable : readText(tokenFile).trim();
   return token === '' ? NOTHING : { ...NOTHING, token };
 }
 
-/** A new key, where that cannot be a mistake. */
+/** Creates a cluster with a new key, unless the user probably meant to join an existing one. */
 async function foundCluster(options: CredentialOptions, keyNeeded: string): Promise<Credentials> {
   const { dir, join: urls = [], lan, lanPort } = options;
   if (options.new === true) {
-    if (urls.length > 0) throw usageFailure('--new founds a cluster, and --join goes to one', 'Leave one of them out.');
+    if (urls.length > 0)
+      throw usageFailure(
+        '--new and --join cannot be used together.',
+        'Use --new to create a cluster, or --join to join one.',
+      );
   } else {
-    if (urls.length > 0) throw keyRequired(`${keyNeeded} needs the key of the cluster to join`, GET_KEY);
+    if (urls.length > 0) throw keyRequired(`${keyNeeded} needs the key of the cluster to join.`, GET_KEY);
     if (await holdsStore(dir)) {
-      // An app can also be tried without others.
-      const alone = keyNeeded === '--serve' ? ' For this machine alone: --host 127.0.0.1.' : '';
+      // A web app can also be served locally, which needs no key.
+      const alone = keyNeeded === '--serve' ? ' To serve this machine only, add --host 127.0.0.1.' : '';
       throw keyRequired(
-        `${keyNeeded} needs a cluster key, and the store in ${dir} has none`,
+        `${keyNeeded} needs a cluster key, but the store in ${dir} has none.`,
         `${GET_KEY} ${NEW_KEY}${alone}`,
       );
     }
@@ -163,34 +171,34 @@ async function foundCluster(options: CredentialOptions, keyNeeded: string): Prom
   return founding(dir, generateKey(), true);
 }
 
-const GET_KEY = 'Where a node of it runs, "hearsay invite" prints the line to start this one with.';
-const NEW_KEY = 'To make a new key for this one: --new.';
+const GET_KEY = 'To join an existing cluster, run "hearsay invite" on one of its nodes and use the command it prints.';
+const NEW_KEY = 'To create a new key, add --new.';
 
 const keyRequired = (text: string, hint: string): Failure => new Failure(EXIT.failed, 'KeyRequired', text, { hint });
 
-/** A machine that was to join the cluster of this network must not make a second one without anybody noticing. */
+/** Throws if the LAN already has a cluster, so that a node meant to join it does not silently create a second one. */
 async function refuseNeighbours(port: number | undefined): Promise<void> {
   const { nodes, warning } = await nearby({ port });
-  if (warning !== null) note(`warning: other nodes on this network may not be heard: ${warning}`);
+  if (warning !== null) note(`warning: LAN discovery may miss other nodes: ${warning}`);
   if (nodes.length === 0) return;
   const shown = nodes.slice(0, 5).map(({ name, node, urls }) => {
     return `${oneLine(name)} (${node.slice(0, 8)}…) at ${urls[0] ?? 'an unknown address'}`;
   });
   const more = nodes.length > shown.length ? `, and ${nodes.length - shown.length} more` : '';
-  const text = `a cluster is on this network already: ${shown.join(', ')}${more}`;
-  throw keyRequired(text, `To join it: ${GET_KEY} To found another one beside it: --new.`);
+  const text = `This network already has a cluster: ${shown.join(', ')}${more}.`;
+  throw keyRequired(text, `${GET_KEY} To create a second cluster, add --new.`);
 }
 
 function founding(dir: string, key: ClusterKey, isNewKey: boolean): Credentials {
   const file = foundingFileOf(dir);
   const credentials = { ...NOTHING, key, isNewKey, isFounding: true };
-  // Another start began it, which may be under way: it is not ours to take back.
+  // Another start wrote the file and may still be running, so this one must not remove it.
   if (existsSync(file)) return credentials;
   keepKey(dir, key, file);
   return { ...credentials, giveUp: () => rmSync(file, { force: true }) };
 }
 
-/** The cluster stands: from the next start on, this is a member like the others. */
+/** Finishes creating the cluster. From the next start on, this node is an ordinary member. */
 export function endFounding(dir: string, { key, isFounding }: Credentials): void {
   if (isFounding && key !== undefined && !existsSync(keyFileOf(dir))) keepKey(dir, key);
   rmSync(foundingFileOf(dir), { force: true });
@@ -205,7 +213,7 @@ function keepKey(dir: string, key: ClusterKey, file = keyFileOf(dir)): void {
   saveKey(file, key);
 }
 
-/** Not by `recursive`, which goes on for ever where nothing can be made, as in /proc. */
+/** Avoids `recursive`, which loops forever where directories cannot be created, as in /proc. */
 function makeDirectory(dir: string): void {
   if (existsSync(dir)) return;
   makeDirectory(dirname(dir));
@@ -216,15 +224,15 @@ function makeDirectory(dir: string): void {
 function notWritable(dir: string, cause: unknown): HearsayError {
   return new HearsayError(
     'DirectoryNotWritable',
-    `${dir} cannot be made, or written to: ${(cause as Error).message}`,
+    `Cannot create or write to ${dir} (${(cause as Error).message}).`,
     { dir },
     cause,
   );
 }
 
 function otherKey(dir: string): Failure {
-  const hint = `A directory stays with its cluster: take another one with --dir. If the cluster has a new key, remove ${keyFileOf(dir)} first.`;
-  return new Failure(EXIT.failed, 'KeyFileExists', `${keyFileOf(dir)} holds another key than the one that was given`, {
+  const hint = `A directory belongs to one cluster. Choose another one with --dir. If the cluster has a new key, remove ${keyFileOf(dir)} first.`;
+  return new Failure(EXIT.failed, 'KeyFileExists', `The given key differs from the key in ${keyFileOf(dir)}.`, {
     hint,
   });
 }

@@ -1,6 +1,6 @@
 /**
- * Documents of other libraries (Yjs, Automerge) as the command line shows them: as text or JSON where the node has the library, else how large they
- * are and when they were changed. In the map at their place they are fields of bytes, which tell people nothing.
+ * Displays Yjs and Automerge documents: as text or JSON if the node has the library, otherwise as a size and
+ * modification time. Their stored form, binary fields in a map, is not readable.
  */
 import type { StoredDocument } from '../src/client/index.ts';
 import { jsonText } from './controls.ts';
@@ -8,13 +8,13 @@ import { bytesText } from './format.ts';
 import type { Json } from './output.ts';
 import { timeText } from './records.ts';
 
-/** The kind of document that a field of a map has a piece of. */
+/** Returns the kind of document that a map field is a chunk of, or undefined for any other field. */
 export const kindOf = (field: string): string | undefined => /^~doc:([^:]+):/.exec(field)?.[1];
 
 /** Whether a field is an item or a move, in a map that holds a list. */
 export const isOfList = (field: string): boolean => /^(\||~to$|~at$)/.test(field);
 
-/** What a map has besides documents, undefined for nothing; and their kinds. */
+/** Splits a map into its other fields (`rest`, undefined if it has only documents) and the kinds of its documents. */
 export function apart(value: Json | undefined): { rest: Json | undefined; kinds: readonly string[] } {
   if (typeof value !== 'object' || value === null || Array.isArray(value)) return { rest: value, kinds: [] };
   const fields = Object.entries(value as Readonly<Record<string, Json>>);
@@ -23,12 +23,12 @@ export function apart(value: Json | undefined): { rest: Json | undefined; kinds:
   return { rest: kinds.size > 0 && others.length === 0 ? undefined : Object.fromEntries(others), kinds: [...kinds] };
 }
 
-/** What a listing shows of a value in the row for `type`. `types`: all the rows that the value has. */
+/** Returns what a listing shows in the row for `type`. `types` lists all rows of the value. */
 export function summary(value: Json | undefined, type: string, types: readonly string[]): Json | undefined {
   if (typeof value !== 'object' || value === null || Array.isArray(value)) return value;
   const { rest, kinds } = apart(value);
   if (type === 'document') return `(${kinds.join(', ')})`;
-  // Beside other fields, the items come under their internal names and not in order.
+  // In a map with other fields, list items have their internal names and are not in order.
   if (type === 'list') return '[…]';
   const fields = Object.entries(rest ?? {}).filter(([name]) => !(types.includes('list') && isOfList(name)));
   // An older node gives documents no row of their own.
@@ -39,5 +39,5 @@ export function summary(value: Json | undefined, type: string, types: readonly s
 export function documentText({ kind, text, value, bytes, changedMs }: StoredDocument): string {
   if (text !== undefined) return text;
   if (value !== undefined) return jsonText(value);
-  return `(${kind} document, ${bytesText(bytes)}, changed ${timeText(changedMs)}; the node has not got its library)`;
+  return `(${kind} document, ${bytesText(bytes)}, changed ${timeText(changedMs)}; the node lacks the library to read it)`;
 }

@@ -1,25 +1,25 @@
 /**
- * How a command fails: one line that says what happened, one that says what to do, and an exit code to branch on. A stack
- * trace helps nobody who typed a command; `--log-level debug` (start) shows it.
+ * How a command reports failure: a line that says what happened, a line that says what to do, and an exit code. Stack
+ * traces are shown only by `start --log-level debug`.
  */
 import { jsonText } from './controls.ts';
 
 export const EXIT = {
   ok: 0,
-  /** Not found, or refused by the node, or failed. */
+  /** Not found, rejected by the node, or failed. */
   failed: 1,
-  /** The command line makes no sense. */
+  /** The command line is invalid. */
   usage: 2,
-  /** No node answered. */
+  /** No node responded. */
   unreachable: 3,
-  /** Neither yes nor no: `diff` could not compare. */
+  /** `diff` could not determine whether the nodes are equal. */
   undecided: 4,
 } as const;
 
 export class Failure extends Error {
   override readonly name = 'Failure';
   readonly exitCode: number;
-  /** The stable code of the library or the API where there is one, else one of ours. */
+  /** The stable error code of the library or the HTTP API, or else a code of the CLI. */
   readonly code: string;
   readonly hint: string | undefined;
 
@@ -39,42 +39,46 @@ export class Failure extends Error {
 export const usageFailure = (message: string, hint?: string): Failure =>
   new Failure(EXIT.usage, 'Usage', message, hint === undefined ? {} : { hint });
 
-/** An error for scripts, on standard error. */
+/** Formats an error as a line of JSON, for standard error. */
 export const jsonError = (code: string, message: string, hint?: string): string =>
   `${jsonText({ error: { code, message, ...(hint !== undefined && { hint }) } })}\n`;
 
-/** What to do about errors of the library and of the API that a user can do something about. */
+/** Hints for the library and API errors that the user can fix, by error code. */
 export const HINTS: Readonly<Record<string, string>> = {
-  PortInUse: 'Is a node running already? Take another port with --port, or any free one with --port 0.',
-  PortForbidden: 'Ports below 1024 are reserved on most systems; take another with --port.',
-  AddressUnavailable: 'Use an address of this machine with --host, such as 127.0.0.1.',
-  StorageLocked: 'A second node needs a directory of its own: --dir.',
-  PathTooLong: 'The key is too long: with its fields and element it has at most 1 KiB.',
-  AnswerInvalid: 'Name the node with --url or HEARSAY_URL.',
-  AnswerTooLarge: 'Print it in parts: with its --type, and --all, or --limit and --after.',
-  KeyRequired: 'Where a node of the cluster runs, "hearsay invite" prints the line that joins it.',
-  KeyMissing: 'A node that others are to join is started with --lan, or with --host: then it has one.',
-  KeyFileExposed: 'Then start it again.',
-  RoleChanged: 'Use another directory for it: --dir.',
-  ClusterMismatch: 'Use another directory for another cluster: --dir.',
-  TokenRequired: 'Ask with a token: --token-file, or HEARSAY_TOKEN. On the machine of the node: hearsay token create.',
-  TokenRefused: 'A token is for its own cluster only. On the machine of a node: hearsay token create.',
-  TokenExpired: 'Where a node runs, "hearsay token create" makes another one.',
-  TokenRevoked: 'Where a node runs, "hearsay token create" makes another one.',
-  NotPermitted: 'Ask for a token that covers it: hearsay token create --help.',
-  NotRemoved: 'Leave --rejoin out.',
-  DependencyMissing: 'Install it beside hearsay.',
-  QuorumNotReached: 'hearsay status says who is away, and why. To write or read with fewer: --w, --r.',
-  QuorumImpossible: 'hearsay members shows who is there.',
-  Timeout: 'Wait longer with --timeout, or look at hearsay status.',
-  InvalidSession: 'Remove the file to begin a new session.',
-  LeaveFailed: 'hearsay status says who is behind. Wait longer with --timeout.',
-  MemberAlive: 'Run "hearsay leave" on that machine. If that cannot be: --force, and what only it has is lost.',
-  RemoveSelf: 'To leave: hearsay leave.',
+  PortInUse: 'Is a node already running? Choose another port with --port, or any free one with --port 0.',
+  PortForbidden: 'Ports below 1024 are reserved on most systems. Choose another one with --port.',
+  AddressUnavailable: 'Pass an address of this machine to --host, such as 127.0.0.1.',
+  StorageLocked: 'Each node needs its own directory. Choose another one with --dir.',
+  PathTooLong: 'Shorten the key. The key, its fields and the element may total at most 1 KiB.',
+  AnswerInvalid: 'Check that --url or HEARSAY_URL points to a hearsay node.',
+  AnswerTooLarge: 'Print it in pages: pass --type with --all, or with --limit and --after.',
+  KeyRequired: 'Run "hearsay invite" on a node of the cluster to get the command that joins it.',
+  KeyMissing: 'Start the node with --lan or --host so that it has a key and other nodes can join.',
+  KeyFileExposed: 'Fix the permissions, then start the node again.',
+  RoleChanged: 'Choose another directory for this role with --dir.',
+  ClusterMismatch: 'Each cluster needs its own directory. Choose another one with --dir.',
+  TokenRequired:
+    'Run "hearsay token create" on the machine of the node, and pass the token with --token-file or HEARSAY_TOKEN.',
+  TokenRefused:
+    'A token is valid only for its own cluster. Run "hearsay token create" on the machine of one of its nodes.',
+  TokenExpired: 'Run "hearsay token create" on the machine of a node to get a new token.',
+  TokenRevoked: 'Run "hearsay token create" on the machine of a node to get a new token.',
+  NotPermitted: 'Use a token with the required mode and prefix. See: hearsay token create --help',
+  NotRemoved: 'Start the node without --rejoin.',
+  DependencyMissing: 'Install the package next to hearsay.',
+  QuorumNotReached:
+    'Run "hearsay status" to see which members are unreachable. To require fewer members, lower --w or --r.',
+  QuorumImpossible: 'Run "hearsay members" to list the members.',
+  Timeout: 'Increase --timeout, or check "hearsay status".',
+  InvalidSession: 'Remove the session file to start a new session.',
+  LeaveFailed: 'Run "hearsay status" to see which members are behind, or increase --timeout.',
+  MemberAlive:
+    'Run "hearsay leave" on that machine. If you cannot, add --force; writes that only that node has are then lost.',
+  RemoveSelf: 'Run "hearsay leave" instead.',
   DirectoryNotWritable: 'Choose another directory with --dir, or change its permissions.',
 };
 
-/** Any error as a failure with a code and, where we know one, a hint. */
+/** Converts any error to a `Failure` with a code and, if one is known, a hint. */
 export function failureOf(error: unknown): Failure {
   if (error instanceof Failure) return error;
   const { code, message } = error as { code?: unknown; message?: unknown };
@@ -93,7 +97,7 @@ const EXIT_OF_CODE: Readonly<Record<string, number>> = {
   AnswerInvalid: EXIT.unreachable,
 };
 
-/** The certificate is one that nobody has signed whom Node knows. */
+/** TLS errors that mean that Node does not trust the certificate's issuer. */
 const UNTRUSTED_CODES: ReadonlySet<unknown> = new Set([
   'DEPTH_ZERO_SELF_SIGNED_CERT',
   'SELF_SIGNED_CERT_IN_CHAIN',
@@ -102,16 +106,15 @@ const UNTRUSTED_CODES: ReadonlySet<unknown> = new Set([
 ]);
 
 function unreachableHint({ cause, facts }: Error & { readonly facts?: Readonly<Record<string, unknown>> }): string {
-  if (facts?.['hasBegun'] === true) return 'Try again. If that ends likewise, the log of the node says why.';
+  if (facts?.['hasBegun'] === true) return "Try again. If it fails again, check the node's log.";
   const url = facts?.['url'];
   const code = (cause as { code?: unknown } | undefined)?.code;
-  if (UNTRUSTED_CODES.has(code))
-    return 'To trust its certificate, or who has signed it: NODE_EXTRA_CA_CERTS=FILE hearsay …';
+  if (UNTRUSTED_CODES.has(code)) return 'To trust the certificate or its issuer: NODE_EXTRA_CA_CERTS=FILE hearsay …';
   if (code === 'EPROTO' && typeof url === 'string')
-    return `If it was started without --tls-cert: --url ${url.replace('https:', 'http:')}`;
+    return `If the node was started without --tls-cert, use --url ${url.replace('https:', 'http:')}`;
   const isPerhapsTls = code === 'ECONNRESET';
   if (isPerhapsTls && typeof url === 'string' && url.startsWith('http:')) {
-    return `If it was started with --tls-cert: --url ${url.replace('http:', 'https:')}`;
+    return `If the node was started with --tls-cert, use --url ${url.replace('http:', 'https:')}`;
   }
-  return 'Start one with: hearsay start. One that runs elsewhere is named with --url or HEARSAY_URL.';
+  return 'Start a node with "hearsay start", or point --url or HEARSAY_URL at a running one.';
 }

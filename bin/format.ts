@@ -1,4 +1,4 @@
-/** How numbers and nodes are written for people, in few characters. */
+/** Compact, human-readable formats for numbers, durations and node names. */
 import type { Member } from '../src/client/index.ts';
 
 const UNITS = ['B', 'kB', 'MB', 'GB', 'TB', 'PB'];
@@ -11,7 +11,7 @@ export function bytesText(bytes: number): string {
   return `${number < 10 && unit > 0 ? number.toFixed(1) : Math.round(number)} ${UNITS[unit]}`;
 }
 
-/** Each node's name, and where another has the same one, the beginning of its id, too: as the node's own errors name them. */
+/** Maps node ids to names. A name that several nodes share gets an id prefix, as in the node's own errors. */
 export function namesOf(members: readonly Pick<Member, 'node' | 'name'>[]): ReadonlyMap<string, string> {
   const all = members.map(({ name }) => name);
   const shared = new Set(all.filter((name, i) => all.indexOf(name) !== i));
@@ -32,17 +32,17 @@ export function secondsText(seconds: number): string {
   return seconds < 172_800 ? `${Math.round(seconds / 3_600)} h` : `${Math.round(seconds / 86_400)} d`;
 }
 
-/** How unusual a silence is: 8 is suspect, and far beyond it there is nothing more to say. */
+/** Formats the failure detector's φ. A peer is suspect at 8, so very large values are not worth showing. */
 export const phiText = (phi: number | null | undefined): string =>
   typeof phi !== 'number' ? '' : phi < 100 ? phi.toFixed(1) : '>99';
 
-/** When two nodes had the same the last time. null: not in this run. */
+/** Formats the time since two nodes were last in sync. Null means not since the node started. */
 export function equalText(seconds: number | null | undefined): string {
   if (typeof seconds !== 'number') return 'not yet';
   return seconds < 2 ? 'now' : `${secondsText(seconds)} ago`;
 }
 
-/** Events that another node lacks, and that it has and this one lacks. Of one that has told nothing, nothing is known. */
+/** Formats the events to send (↑) and to receive (↓). Returns `?` if the peer has not advertised its clock. */
 export function lagText(toSend: number | null | undefined, toReceive: number | null | undefined): string {
   if (typeof toSend !== 'number' || typeof toReceive !== 'number') return '?';
   return toSend === 0 && toReceive === 0 ? '0' : `↑${countText(toSend)} ↓${countText(toReceive)}`;
@@ -50,6 +50,9 @@ export function lagText(toSend: number | null | undefined, toReceive: number | n
 
 export const trafficText = (sent: number, received: number): string => `↑${bytesText(sent)} ↓${bytesText(received)}`;
 
-/** A word as a shell takes it. */
+/** Ends text from another source with a full stop, so that a sentence can follow it. */
+export const sentence = (text: string): string => (/[.?!]$/.test(text) ? text : `${text}.`);
+
+/** Quotes a word for a POSIX shell if necessary. */
 export const shellWord = (text: string): string =>
   /^[\w@%+=:,./-]+$/.test(text) ? text : `'${text.replaceAll("'", `'\\''`)}'`;

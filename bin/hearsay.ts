@@ -1,8 +1,7 @@
 #!/usr/bin/env node
 /**
- * The command `hearsay`: runs what was typed, and decides how it ends.
- *
- * Exit codes: 0 done; 1 not found, refused or failed; 2 the command line makes no sense; 3 no node answers; 4 `diff` could not compare.
+ * Entry point of the `hearsay` command. It runs the subcommand, reports errors, and sets the exit code (see `EXIT` in
+ * failure.ts).
  */
 import { createRequire } from 'node:module';
 import { type Command, CommanderError } from 'commander';
@@ -13,7 +12,7 @@ import { createProgram } from './program.ts';
 
 const { version } = createRequire(import.meta.url)('hearsay/package.json') as { version: string };
 
-/** Scripts that ask for JSON get errors as JSON too, on standard error. */
+/** With `--json`, errors are also printed as JSON, on standard error. */
 const isJson = process.argv.includes('--json');
 
 let running: Command | undefined;
@@ -22,15 +21,15 @@ const program = createProgram(version, isJson).hook('preAction', (_, command) =>
 });
 
 /**
- * Who reads our output may stop reading (`hearsay ls | head`): then there is nothing left to do. A node goes on: it has others
- * to serve (`hearsay start | head -1`).
+ * If the reader closes the pipe (`hearsay ls | head`), the command exits. A node keeps running, because it has peers
+ * and clients to serve (`hearsay start | head -1`).
  */
 process.stdout.on('error', (error: NodeJS.ErrnoException) => {
   if (running?.name() === 'start') return;
   if (error.code === 'EPIPE') process.exit(EXIT.ok);
-  process.exit(tell(new Failure(EXIT.failed, 'OutputFailed', `the output cannot be written: ${error.message}`)));
+  process.exit(tell(new Failure(EXIT.failed, 'OutputFailed', `Cannot write the output (${error.message}).`)));
 });
-// Nobody is left to be told.
+// There is nowhere to report a failure of stderr.
 process.stderr.on('error', () => {});
 
 try {
@@ -39,7 +38,7 @@ try {
   process.exitCode = tell(error);
 }
 
-/** Says what went wrong, on stderr. Returns the exit code. */
+/** Prints the error to stderr and returns the exit code. */
 function tell(error: unknown): number {
   if (error instanceof CommanderError) return error.exitCode === 0 ? EXIT.ok : EXIT.usage;
   const { code, message, hint, exitCode, cause } = failureOf(error);

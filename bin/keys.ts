@@ -1,17 +1,17 @@
 /**
- * Keys as people type them and as lines between commands: `hearsay ls --keys --all user: | hearsay del -`.
+ * Encodes keys as lines for pipelines, as in `hearsay ls --keys --all user: | hearsay del -`.
  *
- * A line is the key itself. One that is empty, or has line ends or other control characters, is written as JSON, in quotes; and so is
- * one that would look like that. So every key has one line, and every line is one key.
+ * Usually the line is the key itself. A key that is empty or contains line endings or other control characters is
+ * written as a JSON string. So is a key that looks like such a JSON string. Keys and lines therefore map one to one.
  */
 import { jsonText } from './controls.ts';
 import { oneLine } from './output.ts';
 import { readLines } from './text-file.ts';
 
-/** The line of a key. */
+/** Encodes a key as a line. */
 export const keyLine = (key: string): string => (needsQuotes(key) ? jsonText(key) : key);
 
-/** The key of a line that `keyLine` or a person wrote. */
+/** Decodes a line written by `keyLine` or typed by a user. */
 export function keyOfLine(line: string): string {
   const key = quotedText(line);
   return key !== undefined && needsQuotes(key) ? key : line;
@@ -23,7 +23,7 @@ function needsQuotes(key: string): boolean {
   return within !== undefined && needsQuotes(within);
 }
 
-/** undefined: it is not a text in JSON. */
+/** Returns undefined if the line is not a JSON string. */
 function quotedText(line: string): string | undefined {
   if (!line.startsWith('"') || !line.endsWith('"')) return undefined;
   try {
@@ -33,7 +33,7 @@ function quotedText(line: string): string | undefined {
   }
 }
 
-/** The keys on standard input, one a line, many at a time. Empty lines are none. */
+/** Yields the keys on standard input in batches, one key per line. Skips empty lines. */
 export async function* keysFromInput(): AsyncGenerator<readonly string[], void> {
   for await (const lines of readLines('-')) yield lines.filter((line) => line !== '').map(keyOfLine);
 }

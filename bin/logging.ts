@@ -1,6 +1,6 @@
 /**
- * The node's log: pino's JSON lines on stderr for machines, readable lines when stderr is a terminal. Standard output stays
- * free for what a script wants to read.
+ * The node's log, on stderr: pino's JSON lines, or readable lines if stderr is a terminal. Standard output is reserved
+ * for results that scripts read.
  */
 import { type BaseLogger, pino } from 'pino';
 import { harmless, harmlessJson } from './controls.ts';
@@ -11,11 +11,11 @@ export type LogLevel = (typeof LOG_LEVELS)[number];
 
 type Fields = Readonly<Record<string, unknown>>;
 
-/** What the store logs through: pino's own methods. */
+/** The pino methods that the store uses. */
 export type Logger = Pick<BaseLogger, 'debug' | 'info' | 'warn' | 'error'>;
 
 export function createLogger(level: LogLevel, isTerminal = process.stderr.isTTY === true): Logger {
-  // Synchronous: the last lines before an exit, or a crash, are the ones that matter.
+  // Writes are synchronous, so the last lines before an exit or a crash are not lost.
   const write = isTerminal ? writePretty : writerOfLines();
   const timestamp = pino.stdTimeFunctions.isoTime;
   return pino({ level, base: null, errorKey: 'error', timestamp, formatters: { level: nameLevel } }, { write });
@@ -26,7 +26,7 @@ function writerOfLines(): (line: string) => void {
   return (line) => void lines.write(harmlessJson(line));
 }
 
-/** "info" says more than 30. */
+/** Logs the level's name ("info") instead of its number (30). */
 const nameLevel = (level: string): Fields => ({ level });
 
 const COLOURS = { debug: 'dim', info: 'green', warn: 'yellow', error: 'red' } as const;

@@ -1,17 +1,19 @@
 /**
- * What commands print: results to stdout, everything else to stderr. On a terminal: colour (unless NO_COLOR), tables cut
- * to its width, control characters made visible, for a stored value must not steer somebody's terminal. Into a pipe: the
- * bare values, and listings as tab-separated lines without a head, so that `cut`, `sort` and `while read` work.
+ * Command output. Results go to stdout and everything else to stderr.
+ *
+ * On a terminal, output has colour (unless NO_COLOR is set), tables fit the width, and control characters are escaped.
+ * In a pipe, values are bare and listings are tab-separated lines without a header, so that `cut`, `sort` and `while
+ * read` work.
  */
 import { inspect } from 'node:util';
 import { harmless, isSteering, jsonText } from './controls.ts';
 
-/** JSON as the API speaks it; docs/reference/HTTP.md tells of its tags. */
+/** JSON as the HTTP API uses it. docs/reference/HTTP.md describes its tags. */
 export type Json = null | boolean | number | string | readonly Json[] | { readonly [key: string]: Json };
 
 export const isTerminal = process.stdout.isTTY === true;
 
-/** https://no-color.org: any value but the empty one says no. */
+/** Any non-empty NO_COLOR disables colour (https://no-color.org). */
 export function hasColour(stream: { isTTY?: boolean }, env: NodeJS.ProcessEnv = process.env): boolean {
   return stream.isTTY === true && (env['NO_COLOR'] ?? '') === '' && env['TERM'] !== 'dumb';
 }
@@ -22,7 +24,7 @@ export function paint(text: string, colour: keyof typeof CODES, stream: { isTTY?
   return hasColour(stream) ? `\u001b[${CODES[colour]}m${text}\u001b[0m` : text;
 }
 
-/** Resolves when there is room for more: a command that prints millions of lines waits for who reads them. */
+/** Prints a line. If the buffer is full, returns a promise that resolves when it drains, to apply backpressure. */
 export function print(text: string): Promise<void> | undefined {
   if (process.stdout.write(`${text}\n`)) return undefined;
   return new Promise((resolve) => void process.stdout.once('drain', resolve));
@@ -34,35 +36,35 @@ export function note(text: string): void {
   process.stderr.write(`${paint(harmless(text), 'dim', process.stderr)}\n`);
 }
 
-/** Text as it is, or as JSON where a control character in it could do something to the terminal. */
+/** Returns the text, as a JSON string if stdout is a terminal and the text has control characters. */
 export function visible(text: string): string {
   return isTerminal && isSteering(text) ? jsonText(text) : text;
 }
 
-/** On one line, whatever is in it. */
+/** Returns the text, as a JSON string if that is needed to keep it on one line. */
 export function oneLine(text: string): string {
   return /[\u0000-\u001f\u007f-\u009f\u2028\u2029]/.test(text) ? jsonText(text) : visible(text);
 }
 
-/** A value for people: text without quotes, elements one a line, the rest as JSON. */
+/** Formats a value for display: a string without quotes, anything else as JSON. */
 export function valueText(value: Json): string {
   if (typeof value === 'string') return visible(value);
   return jsonText(value);
 }
 
-/** A value within a line of a table. */
+/** Formats a value for a table cell. */
 export function valueCell(value: Json | undefined): string {
   if (value === undefined) return '';
   return typeof value === 'string' ? oneLine(value) : jsonText(value);
 }
 
-/** A table for people: on a terminal, cut to its width. */
+/** Formats a table. On a terminal, it is truncated to the terminal's width. */
 export function table(
   head: readonly string[],
   rows: readonly (readonly string[])[],
   columns = isTerminal ? process.stdout.columns : Number.POSITIVE_INFINITY,
 ): string[] {
-  // A terminal that does not know its width says 0.
+  // A terminal of unknown width reports 0.
   const room = columns || Number.POSITIVE_INFINITY;
   const widths = fit(
     head.map((title, i) => Math.max(...[title, ...rows.map((row) => row[i] ?? '')].map(widthOf))),
@@ -70,13 +72,13 @@ export function table(
   );
   const line = (row: readonly string[]): string => {
     const cells = row.map((cell, i) => padded(cell, widths[i] ?? 0));
-    // Columns have a least width; where there is no room for all of them, the last ones go.
+    // Columns have a minimum width. If they still do not fit, the last ones are cut off.
     return cut(cells.join('  ').trimEnd(), room);
   };
   return [paint(line(head), 'bold'), ...rows.map(line)];
 }
 
-/** The widths, made smaller from the widest on until the table fits. */
+/** Shrinks the widths, widest first, until the table fits. */
 function fit(widths: number[], columns: number): number[] {
   const fitting = [...widths];
   const room = columns - 2 * (widths.length - 1);
@@ -96,7 +98,7 @@ const padded = (text: string, width: number): string => {
   return fitting + ' '.repeat(width - widthOf(fitting));
 };
 
-/** A line that is cut where the screen ends; without colours in it. */
+/** Truncates a line to `columns`. The line must not contain colour codes. */
 export const cutLine = (text: string, columns: number): string => cut(text, columns);
 
 function cut(text: string, width: number): string {
@@ -113,13 +115,13 @@ function cut(text: string, width: number): string {
 
 let segmenter: Intl.Segmenter | undefined;
 
-/** What people see as one character each. The platform takes 13 ms to get ready for it, which most commands need not. */
+/** Splits text into graphemes. The segmenter takes 13 ms to create, so it is created on first use. */
 function graphemesOf(text: string): Iterable<{ readonly segment: string }> {
   segmenter ??= new Intl.Segmenter();
   return segmenter.segment(text);
 }
 
-/** Columns on a terminal: two for East Asian wide characters and emoji, none for what joins another. */
+/** Returns the width in terminal columns: two for East Asian wide characters and emoji, none for combining marks. */
 function widthOf(text: string): number {
   if (/^[\u0020-\u007e]*$/.test(text)) return text.length;
   let width = 0;
@@ -134,5 +136,5 @@ function widthOf(text: string): number {
   return width;
 }
 
-/** An error's insides, for `--log-level debug`. */
+/** Formats an error with its stack and fields, for `--log-level debug`. */
 export const insides = (error: unknown): string => inspect(error, { depth: 4, colors: hasColour(process.stderr) });

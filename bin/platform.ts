@@ -1,23 +1,25 @@
-/** Where systems differ, as functions of what they differ by, so that each can be tested on any. */
+/**
+ * Differences between operating systems. Each function takes the platform as an argument, so it is testable anywhere.
+ */
 import { type NetworkInterfaceInfo, networkInterfaces } from 'node:os';
 import { relative } from 'node:path';
 
 /**
- * The signals that ask a node to stop. Windows has no SIGTERM to receive: there Ctrl-C, Ctrl-Break and a closing window
- * come as SIGINT, SIGBREAK and SIGHUP. Elsewhere SIGHUP says that the terminal is gone.
+ * Returns the signals that stop a node. Windows has no SIGTERM: it reports Ctrl-C, Ctrl-Break and a closing window as
+ * SIGINT, SIGBREAK and SIGHUP. On other systems, SIGHUP means that the terminal has closed.
  */
 export function stopSignals(platform: NodeJS.Platform = process.platform): readonly NodeJS.Signals[] {
   return platform === 'win32' ? ['SIGINT', 'SIGBREAK', 'SIGHUP'] : ['SIGINT', 'SIGTERM', 'SIGHUP'];
 }
 
 export interface OwnCommand {
-  /** What to type to start another node. */
+  /** The command that starts another node. */
   readonly start: string;
-  /** What to type before any other command. */
+  /** The prefix of every other command. */
   readonly client: string;
 }
 
-/** How this process was started, to be typed again: `npm start`, `npx`, an installed command, or the file. */
+/** Returns how this program was invoked, for use in hints: `npm start`, `npx`, an installed command, or the script. */
 export function ownCommand(
   env: NodeJS.ProcessEnv = process.env,
   script: string = process.argv[1] ?? 'hearsay',
@@ -33,8 +35,8 @@ export function ownCommand(
 }
 
 /**
- * Whether text on standard output may arrive as other text: PowerShell before 7.4 takes what a program writes for the code page of
- * the console, where it goes into a file or another program.
+ * Whether the shell may re-encode standard output. PowerShell before 7.4 decodes redirected or piped output with the
+ * console's code page.
  */
 export const isRecoded = (isTerminal: boolean, platform: NodeJS.Platform = process.platform): boolean =>
   platform === 'win32' && !isTerminal;
@@ -43,15 +45,15 @@ type Interfaces = Readonly<Record<string, readonly NetworkInterfaceInfo[] | unde
 
 const isAny = (host: string): boolean => host === '0.0.0.0' || host === '::';
 
-/** Whether only this machine can reach what listens there. */
+/** Whether a server on `host` is reachable only from this machine. */
 export const isLoopbackHost = (host: string): boolean =>
   host === 'localhost' || host === '::1' || /^127\./.test(host) || host === '[::1]';
 
-/** The addresses under which others reach what listens on `host`, the best first. */
+/** Returns the addresses at which other machines can reach a server on `host`, best first. */
 export function reachableHosts(host: string, interfaces: Interfaces = networkInterfaces()): readonly string[] {
   if (!isAny(host)) return [host];
   const all = Object.values(interfaces).flatMap((each) => each ?? []);
-  // 0.0.0.0 is every address of IPv4, and none of IPv6.
+  // 0.0.0.0 covers all IPv4 addresses and no IPv6 address.
   const outside = all.filter(({ internal, family, scopeid }) => {
     return !internal && (family === 'IPv4' || (host === '::' && scopeid === 0));
   });
@@ -62,7 +64,7 @@ export function reachableHosts(host: string, interfaces: Interfaces = networkInt
 export const urlOf = (host: string, port: number, isTls = false): string =>
   `${isTls ? 'https' : 'http'}://${host.includes(':') ? `[${host}]` : host}:${port}`;
 
-/** A command with a variable of the environment, as the usual shell of the system takes it. */
+/** Returns a command with an environment variable set, in the syntax of the platform's usual shell. */
 export const withVariable = (
   name: string,
   value: string,

@@ -1,6 +1,6 @@
 /**
- * The tree of commands: what there is to type, and its help. What a command does is in commands/, loaded when it runs, so
- * that `hearsay get` does not wait for a database and a logger to load.
+ * The command tree: names, options and help. The implementations are in commands/ and are loaded on demand, so that
+ * `hearsay get` does not wait for a database and a logger to load.
  */
 import { Command } from 'commander';
 import { harmless } from './controls.ts';
@@ -15,22 +15,22 @@ import { jsonError } from './failure.ts';
 
 const EXIT_CODES = `
 Exit codes:
-  0  done
-  1  not found, refused by the node, or failed
-  2  the command line makes no sense
-  3  no node answers at the URL
-  4  diff could not compare`;
+  0  success
+  1  not found, rejected by the node, or failed
+  2  invalid command line
+  3  no node responds at the URL
+  4  diff could not compare the nodes`;
 
-/** `isJson`: errors are told as JSON. */
+/** With `isJson`, errors are printed as JSON. */
 export function createProgram(version: string, isJson = false): Command {
   const program = new Command('hearsay')
-    .description('A replicated key-value store: every node takes reads and writes, and all copies become equal.')
+    .description('A replicated key-value store. Every node accepts reads and writes, and all replicas converge.')
     .version(version)
-    // Inherited by the commands: errors are thrown, and the exit code is decided in one place, in hearsay.ts.
+    // Subcommands inherit this: they throw errors, and only hearsay.ts sets the exit code for them.
     .exitOverride()
-    // Options belong to the command that they follow, also where that is one within another.
+    // An option belongs to the command or subcommand that it follows.
     .enablePositionalOptions()
-    .showHelpAfterError(isJson ? false : '(add --help for how it is used)')
+    .showHelpAfterError(isJson ? false : '(add --help for usage)')
     .configureOutput({
       outputError: (text, write) =>
         write(isJson ? jsonError('Usage', text.replace(/^error: /, '').trim()) : harmless(text)),
@@ -43,13 +43,13 @@ export function createProgram(version: string, isJson = false): Command {
   defineNode(program);
   program.commandsGroup('Reading and writing:');
   defineData(program);
-  program.commandsGroup('Looking:');
+  program.commandsGroup('Monitoring:');
   defineLook(program);
-  program.commandsGroup('Asking why:');
+  program.commandsGroup('Debugging:');
   defineWhy(program);
-  program.commandsGroup('The cluster:');
+  program.commandsGroup('Managing the cluster:');
   defineCluster(program);
-  program.commandsGroup('Taking care:');
+  program.commandsGroup('Maintenance:');
   defineCare(program);
   return program;
 }

@@ -1,21 +1,21 @@
 /**
- * Progress of long work, on standard error and only on a terminal: what is piped or logged stays free of it.
+ * A progress bar on standard error. It is drawn only on a terminal, so it never appears in pipes or logs.
  *
  *     using progress = new Progress('verify', 'records');
- *     progress.show(done, total);                       // as often as you like
+ *     progress.show(done, total);                       // redraws are rate-limited
  *
  *     verify  ███████████▌░░░░░░░░  58 %  580,000 of 1,000,000 records
  */
 import { paint } from './output.ts';
 
-/** Where it is drawn: process.stderr, or a test's. */
+/** The output stream: process.stderr, or a test double. */
 export interface Screen {
   readonly isTTY?: boolean;
   readonly columns?: number;
   write(text: string): unknown;
 }
 
-/** More often is flicker, and costs more than the work. */
+/** Redrawing more often flickers and slows down the work. */
 const REDRAW_MS = 100;
 const BAR_WIDTH = 20;
 const PARTS = ['', '▏', '▎', '▍', '▌', '▋', '▊', '▉'];
@@ -29,7 +29,7 @@ export class Progress implements Disposable {
   #shownMs = Number.NEGATIVE_INFINITY;
   #isDrawn = false;
 
-  /** `unit`: what is counted; `textOf`: how a count is written. */
+  /** `unit` names what is counted. `textOf` formats a count. */
   constructor(
     label: string,
     unit: string,
@@ -46,12 +46,12 @@ export class Progress implements Disposable {
     this.#now = now;
   }
 
-  /** `total`: undefined or null where nobody knows; then it counts without a bar. */
+  /** If `total` is undefined or null, shows the count without a bar. */
   show(done: number, total?: number | null): void {
     if (this.#screen.isTTY !== true || this.#now() - this.#shownMs < REDRAW_MS) return;
     this.#shownMs = this.#now();
     this.#isDrawn = true;
-    // Not beyond the width: a line that wraps could not be drawn over.
+    // Stay within the width, because a wrapped line cannot be overwritten.
     const line = this.#line(done, total ?? undefined).slice(0, (this.#screen.columns || 80) - 1);
     this.#screen.write(`\r${paint(line, 'dim', this.#screen)}\u001b[K`);
   }
@@ -64,7 +64,7 @@ export class Progress implements Disposable {
     return `${this.#label}  ${bar(share)} ${percent}  ${this.#textOf(done)} of ${this.#textOf(total)}${unit}`;
   }
 
-  /** Takes it off the screen. Idempotent. */
+  /** Erases the bar. Idempotent. */
   end(): void {
     if (this.#isDrawn) this.#screen.write('\r\u001b[K');
     this.#isDrawn = false;

@@ -1,11 +1,11 @@
 /**
- * Asks for a secret at the terminal, and shows nothing of what is typed: not the characters, not how many they are.
+ * Prompts for a secret on the terminal without echoing the characters or their number.
  *
- * The question goes to stderr, so that stdout stays the command's own. Without a terminal there is nobody to ask.
+ * The prompt goes to stderr, so that stdout has only the command's results. It fails if stdin is not a terminal.
  */
 import { EXIT, Failure } from './failure.ts';
 
-/** What is used of `process.stdin` when it is a terminal. */
+/** The parts of `process.stdin` that the prompt uses. */
 export interface Terminal {
   readonly isTTY?: boolean | undefined;
   setRawMode(isRaw: boolean): unknown;
@@ -17,12 +17,12 @@ export interface Terminal {
   pause(): unknown;
 }
 
-/** More than any key or token has; what is typed beyond it is not kept. */
+/** Longer than any key or token. Further input is discarded. */
 const CHARS_MAX = 8192;
 
 /**
- * Resolves to the line, without its end. Rejects with a `Failure`: `NoTerminal`, or `Cancelled` at Ctrl-C, at Ctrl-D, and
- * when the terminal goes away. The terminal is as it was before, in every case.
+ * Resolves to the line without its line ending. Rejects with the `Failure` `NoTerminal`, or with `Cancelled` on Ctrl-C,
+ * Ctrl-D or when the terminal closes. Always restores the terminal's mode.
  */
 export function promptHidden(
   question: string,
@@ -30,8 +30,8 @@ export function promptHidden(
   write: (text: string) => void = (text) => void process.stderr.write(text),
 ): Promise<string> {
   if (input.isTTY !== true) {
-    const hint = 'Put the key into a file that only you can read, or into HEARSAY_KEY.';
-    return Promise.reject(new Failure(EXIT.failed, 'NoTerminal', 'there is no terminal to ask at', { hint }));
+    const hint = 'Put the key in a file that only you can read (--key-file), or in HEARSAY_KEY.';
+    return Promise.reject(new Failure(EXIT.failed, 'NoTerminal', 'Cannot prompt without a terminal.', { hint }));
   }
   return new Promise((resolve, reject) => {
     let typed: string[] = [];
@@ -43,8 +43,7 @@ export function promptHidden(
       write('\n');
       settle();
     };
-    const ended = (): void =>
-      finish(() => reject(new Failure(EXIT.failed, 'Cancelled', 'nothing was entered: the prompt was left')));
+    const ended = (): void => finish(() => reject(new Failure(EXIT.failed, 'Cancelled', 'The prompt was cancelled.')));
     const heard = (data: Buffer): void => {
       for (const character of data.toString('utf8')) {
         switch (character) {
@@ -66,7 +65,7 @@ export function promptHidden(
         }
       }
     };
-    // Before the question: what is typed ahead of it must not be shown either.
+    // Disable echo before printing the prompt, so that early input is hidden too.
     input.setRawMode(true);
     input.on('data', heard);
     input.on('end', ended);

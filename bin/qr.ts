@@ -1,24 +1,25 @@
-/** The way into a web app for somebody with a phone: a URL with an invitation, and its QR code. */
+/** Invitation URLs for the web app, and their QR codes. */
 import { hasColour } from './output.ts';
 
-/** Behind the `#`: no browser sends that to anybody, so it is in no log on the way. */
+/** The code goes in the fragment. Browsers do not send it to the server, so it appears in no access log. */
 export const inviteUrl = (app: string, code: string): string => `${app}#invite=${code}`;
 
-/** Where the node at `address` serves its web app: under the same path prefix, with a slash at the end. */
+/** Returns the URL of the web app of the node at `address`: the same path prefix, with a trailing slash. */
 export function appUrlOf(address: string): string {
   const { origin, pathname } = new URL(address);
   return `${origin.replace(/^ws/, 'http')}${pathname.replace(/(\/v1\/sync|\/)$/, '')}/`;
 }
 
-/** Light around the code, by which cameras find it. */
+/** Width of the light margin that cameras need to find the code. */
 const BORDER = 2;
 
 /**
- * Lines to print, drawn with half blocks: two rows of the code in each. With colours they are white on black whatever the terminal's own are: many phones do not read a code that is
- * inverted. Empty where the terminal is too narrow: lines that are broken are no code.
+ * Renders a QR code with half blocks, two rows per line. With colour, it is white on black regardless of the terminal's
+ * theme, because many phones cannot read an inverted code. Returns no lines if the terminal is too narrow, because a
+ * wrapped code is unreadable.
  */
 export async function qrLines(text: string, columns = process.stdout.columns || Infinity): Promise<readonly string[]> {
-  // Loaded by those who draw one: it takes other commands longer to start.
+  // Imported lazily, so that other commands start faster.
   const { renderUnicodeCompact } = await import('uqr');
   const lines = renderUnicodeCompact(text, { border: BORDER }).split('\n');
   if ((lines[0]?.length ?? 0) > columns) return [];

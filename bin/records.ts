@@ -1,33 +1,33 @@
-/** How records, events and times are written for people, and listings of them page by page. */
+/** Human-readable formats for records, events and times, and paginated listings of them. */
 import type { NamedDot, RecordPlace } from '../src/client/index.ts';
 import { jsonText } from './controls.ts';
 import { isTerminal, type Json, note, oneLine, paint, table, valueCell } from './output.ts';
 
-/** `user:1 → address → city`; `tags ∋ milk` for the element of a set; what a record of the store itself is about. */
+/** Formats a path: `user:1 → address → city`, `tags ∋ milk` for a set element, or the subject of an internal record. */
 export function placeText({ key, fields = [], element, about }: RecordPlace): string {
   if (key === null) return `(${oneLine(about ?? 'the store itself')})`;
   const path = [key, ...fields].map(oneLine).join(' → ');
   return element === undefined ? path : `${path} ∋ ${jsonCell(element)}`;
 }
 
-/** A user's value, as an answer has it: with the tags of docs/reference/HTTP.md. */
+/** Formats a value from a response, with the tags of docs/reference/HTTP.md. */
 export const jsonCell = (value: unknown): string => valueCell(value as Json | undefined);
 
-/** A value may have a mebibyte: on a terminal its beginning will do. */
+/** A value can be 1 MiB long, so a terminal shows only its start. */
 const VALUE_CHARS_MAX = 200;
 
-/** A value, or how large it is where the answer had no room for it. */
+/** Formats a value, or its size if it was too large for the response. */
 export function valueText({ value, valueBytes }: { value?: unknown; valueBytes?: number }): string {
   if (value === undefined) return valueBytes === undefined ? '' : `(${valueBytes} bytes)`;
   const text = typeof value === 'string' ? jsonText(value) : jsonCell(value);
   return isTerminal && text.length > VALUE_CHARS_MAX ? `${text.slice(0, VALUE_CHARS_MAX)}…` : text;
 }
 
-/** The name of a node, or as much of its id, or of the actor, as is known. */
+/** Names a writer by node name, else by node id prefix, else by actor. */
 export const writerText = ({ node, name, actor }: Pick<NamedDot, 'node' | 'name' | 'actor'>): string =>
   oneLine(name ?? node?.slice(0, 8) ?? `actor ${actor}`);
 
-/** `5d1c…:7`: actors are random, and a few of their digits tell them apart. */
+/** Shortens a dot to `5d1c…:7`. Actor ids are random, so a few digits distinguish them. */
 export const dotText = (dot: string): string => dot.replace(/^([0-9a-f]{4})[0-9a-f]{12}:/, '$1…:');
 
 const two = (n: number): string => String(n).padStart(2, '0');
@@ -47,11 +47,11 @@ export interface PageOptions {
   readonly all?: boolean | undefined;
 }
 
-/** The most that one request gives. */
+/** The maximum number of items per request. */
 const PAGE_MAX = 1_000;
 const LIMIT_DEFAULT = 100;
 
-/** The items of an answer's pages; says on standard error where there are more. */
+/** Yields the items of successive pages. Prints the cursor to standard error if more items remain. */
 export async function* itemsOf<Item>(
   ask: (page: {
     after: string | undefined;
@@ -66,11 +66,11 @@ export async function* itemsOf<Item>(
     if (next === null) return;
     left -= items.length;
     cursor = next;
-    if (left <= 0) return note(`there are more: --after ${next}, or --all`);
+    if (left <= 0) return note(`More results are available. Use --after ${next}, or --all.`);
   }
 }
 
-/** Rows for people, or fields with tabs between them for programs. */
+/** Formats rows as a table on a terminal, and as tab-separated lines otherwise. */
 export const rowsText = (head: readonly string[], rows: readonly (readonly string[])[]): string[] =>
   isTerminal ? (rows.length === 0 ? [] : table(head, rows)) : rows.map((row) => row.join('\t'));
 

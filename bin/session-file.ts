@@ -1,8 +1,8 @@
 /**
- * A session that goes on from command to command, also at other nodes: its token lives in a file.
+ * Keeps a session token in a file, so that a session spans several commands and nodes.
  *
- *     hearsay set cart tea --session ./s          # begins it, since there is no ./s yet
- *     hearsay get cart --session ./s --url …      # waits until that node has what was written
+ *     hearsay set cart tea --session ./s          # starts a session, because ./s does not exist
+ *     hearsay get cart --session ./s --url …      # waits until that node has the write
  */
 import { existsSync, writeFileSync } from 'node:fs';
 import { EXIT, Failure } from './failure.ts';
@@ -17,7 +17,7 @@ export class SessionFile {
     this.#file = file;
   }
 
-  /** What a request is to bring. */
+  /** Returns the headers to send with a request. */
   headers(): Readonly<Record<string, string>> {
     if (this.#file === undefined) return {};
     return { [SESSION_HEADER]: this.#read(this.#file) || 'new' };
@@ -25,20 +25,20 @@ export class SessionFile {
 
   #read(file: string): string {
     if (!existsSync(file)) return '';
-    // What is no header at all is refused as no session, like any other text that is none.
+    // Replace characters that are illegal in a header, so that the node rejects the token like any other invalid one.
     return readText(file)
       .trim()
       .replace(/[^\u0021-\u007e]/g, '?');
   }
 
-  /** What the answer brought. */
+  /** Saves the token from a response. */
   keep(headers: { get(name: string): string | null }): void {
     const token = headers.get(SESSION_HEADER);
     if (this.#file === undefined || token === null) return;
     try {
       writeFileSync(this.#file, `${token}\n`);
     } catch (error) {
-      const text = `the session cannot be written to ${this.#file}: ${(error as Error).message}`;
+      const text = `Cannot write the session to ${this.#file} (${(error as Error).message}).`;
       throw new Failure(EXIT.failed, 'OutputFailed', text, { cause: error });
     }
   }

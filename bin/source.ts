@@ -1,6 +1,6 @@
 /**
- * What a looking command asks: a running node (`--url`), or a data directory (`--dir`). Both answer the same requests with
- * the same JSON (docs/reference/HTTP.md), so that a command does not know which it is.
+ * The data source of a read-only command: a running node (`--url`) or a data directory (`--dir`). Both answer the same
+ * requests with the same JSON (docs/reference/HTTP.md), so commands treat them alike.
  *
  *     await using source = await sourceOf(options);
  *     const status = await source.client.status();
@@ -9,18 +9,18 @@ import { Client, type Query, type SendOptions } from '../src/client/index.ts';
 import { connect, type NodeAddress } from './client.ts';
 
 export interface SourceOptions extends NodeAddress {
-  /** Look into this data directory, and ask no node. */
+  /** Read this data directory instead of contacting a node. */
   readonly dir?: string;
 }
 
-/** Of a command that asks a node, or a directory. */
+/** Options of a command that queries a node or a directory. */
 export interface NodeOptions extends SourceOptions {
   readonly json?: boolean;
 }
 
 export interface Source extends AsyncDisposable {
   readonly client: Client;
-  /** The answer's JSON as the API gives it, tags and all. */
+  /** Sends a request and returns the response's JSON, with tagged values left undecoded. */
   ask<Answer extends object>(
     method: string,
     path: string,
@@ -32,7 +32,7 @@ export interface Source extends AsyncDisposable {
 
 export async function sourceOf({ dir, ...node }: SourceOptions): Promise<Source> {
   if (dir === undefined) return sourceOver(connect(node), async () => {});
-  // Only here: a command that asks a node need not wait for a database to load.
+  // Imported lazily, so that a command that queries a node does not wait for the database to load.
   const { openReadOnly } = await import('../src/index.ts');
   const store = await openReadOnly({ dir });
   return sourceOver(new Client('http://directory', { fetch: store.fetch }), () => store.close());

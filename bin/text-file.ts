@@ -1,12 +1,12 @@
-/** Files and pipes of text, as people save and type them; `-` is standard input. What is no text is refused, with what to do. */
+/** Reads text from files and pipes. `-` is standard input. Input that cannot be decoded is rejected with a hint. */
 import { createReadStream, readFileSync } from 'node:fs';
 import { EXIT, Failure } from './failure.ts';
 import { decodeText, textLines } from './text.ts';
 
-/** Fewer and larger pieces than by default: a line may have a mebibyte. */
+/** Larger than the default chunk size, because a line can be 1 MiB long. */
 const PIECE_BYTES = 2 ** 20;
 
-/** All of a small file. Throws `FileUnreadable`, `InvalidText`. */
+/** Reads a whole small file. Throws `FileUnreadable` or `InvalidText`. */
 export function readText(file: string): string {
   let bytes: Uint8Array;
   try {
@@ -21,7 +21,7 @@ export function readText(file: string): string {
   }
 }
 
-/** The lines of a file of any size, many at a time. Throws `FileUnreadable`, `InvalidText`. */
+/** Yields the lines of a file of any size, in batches. Throws `FileUnreadable` or `InvalidText`. */
 export async function* readLines(file: string, mayBeCut = false): AsyncGenerator<readonly string[], void> {
   const input = file === '-' ? process.stdin : createReadStream(file, { highWaterMark: PIECE_BYTES });
   try {
@@ -32,15 +32,15 @@ export async function* readLines(file: string, mayBeCut = false): AsyncGenerator
 }
 
 export const unreadable = (file: string, cause: unknown): Failure =>
-  new Failure(EXIT.failed, 'FileUnreadable', `${file} cannot be read: ${(cause as Error).message}`, { cause });
+  new Failure(EXIT.failed, 'FileUnreadable', `Cannot read ${file} (${(cause as Error).message}).`, { cause });
 
-/** Any other error as it is. */
+/** Adds the file name and a hint to an `InvalidText` error. Returns other errors unchanged. */
 function notText(error: unknown, file: string): unknown {
   const { code, message } = error as { code?: unknown; message: string };
   if (code !== 'InvalidText') return error;
-  const where = file === '-' ? 'what came on standard input' : file;
-  return new Failure(EXIT.failed, 'InvalidText', `${where} cannot be understood: ${message}`, {
-    hint: 'Save it as UTF-8. If it is of an older Windows program: iconv -f WINDOWS-1252 -t UTF-8 FILE',
+  const where = file === '-' ? 'standard input' : file;
+  return new Failure(EXIT.failed, 'InvalidText', `Cannot decode ${where}. ${message}`, {
+    hint: 'Save it as UTF-8. To convert a file from an older Windows program: iconv -f WINDOWS-1252 -t UTF-8 FILE',
     cause: error,
   });
 }

@@ -1,10 +1,11 @@
 /**
- * Text as people save it, made text again: the one decoder for files and pipes.
+ * The text decoder for all files and pipes.
  *
- * UTF-8, with or without a mark at its beginning, is what most programs write. PowerShell's `>` and Notepad's "Unicode" are
- * UTF-16, with a mark. Without one it is told by the zero beside its first character: what is read here (JSON, tokens)
- * begins with a character of ASCII, and has no zeros. Everything else, such as Windows-1252, has no mark and could
- * be any of a hundred code pages. It is refused, and not guessed: `�` in place of a letter would be written over a good value.
+ * Most programs write UTF-8, with or without a byte-order mark (BOM). PowerShell's `>` and Notepad's "Unicode" write
+ * UTF-16 with a BOM. UTF-16 without a BOM is recognised by the zero byte in its first character: the input (JSON,
+ * tokens) starts with an ASCII character and contains no NULs. Other encodings, such as Windows-1252, have no BOM and
+ * cannot be told apart. They are rejected, because a wrong guess would overwrite a good value with one that has `�` in
+ * place of a letter.
  */
 import { EXIT, Failure } from './failure.ts';
 
@@ -13,23 +14,26 @@ export type TextEncoding = 'utf-8' | 'utf-16le' | 'utf-16be';
 const LF = 0x0a;
 const CR = 0x0d;
 
-/** Of a line: the largest value fits, with every character escaped. */
+/** The maximum line length. The largest value fits even if every character is escaped. */
 const LINE_BYTES_MAX = 16 * 2 ** 20;
 
-/** How the text is encoded that begins with these bytes. Two are enough. */
+/** Detects the encoding from the first two bytes. */
 export function encodingOf([first, second]: Uint8Array): TextEncoding {
   if ((first === 0xff && second === 0xfe) || (first !== 0 && second === 0)) return 'utf-16le';
   if ((first === 0xfe && second === 0xff) || (first === 0 && second !== undefined && second !== 0)) return 'utf-16be';
   return 'utf-8';
 }
 
-/** The text without its mark. Throws `InvalidText`, which names the line. `linesBefore`: of a part of a text. */
+/**
+ * Decodes the text and strips its BOM. Throws `InvalidText` with the line number. If `bytes` is part of a longer text,
+ * `linesBefore` is the number of lines that precede it.
+ */
 export function decodeText(bytes: Uint8Array, encoding: TextEncoding = encodingOf(bytes), linesBefore = 0): string {
   try {
     return decode(bytes, encoding);
   } catch (cause) {
     const line = linesBefore + lineOfFault(bytes, encoding);
-    throw invalid(line, `is not ${encoding.slice(0, 6).toUpperCase()} text`, cause);
+    throw invalid(line, `is not valid ${encoding.slice(0, 6).toUpperCase()}`, cause);
   }
 }
 
@@ -37,7 +41,7 @@ const decode = (bytes: Uint8Array, encoding: TextEncoding): string =>
   new TextDecoder(encoding, { fatal: true }).decode(bytes);
 
 const invalid = (line: number, what: string, cause?: unknown): Failure =>
-  new Failure(EXIT.failed, 'InvalidText', `line ${line} ${what}`, { cause });
+  new Failure(EXIT.failed, 'InvalidText', `Line ${line} ${what}.`, { cause });
 
 function lineOfFault(bytes: Uint8Array, encoding: TextEncoding): number {
   let line = 1;
@@ -54,8 +58,9 @@ function lineOfFault(bytes: Uint8Array, encoding: TextEncoding): number {
 }
 
 /**
- * The lines of a text that comes in pieces, without their ends, many at a time: LF, CR LF or CR. Memory is that of a piece, or of
- * the longest line. `mayBeCut`: half a character at the end is left out. Throws `InvalidText`, once all lines before have been given.
+ * Yields the lines of a chunked text in batches, without their line endings (LF, CR LF or CR). It holds only one chunk,
+ * or the longest line, in memory. With `mayBeCut`, an incomplete character at the end is dropped. Throws `InvalidText`
+ * after it has yielded the earlier batches.
  */
 export async function* textLines(
   chunks: AsyncIterable<Uint8Array>,
@@ -75,13 +80,13 @@ export async function* textLines(
       yield lines;
     }
     pending = pending.subarray(end);
-    if (pending.length > LINE_BYTES_MAX) throw invalid(count + 1, `has over ${LINE_BYTES_MAX} bytes`);
+    if (pending.length > LINE_BYTES_MAX) throw invalid(count + 1, `is longer than ${LINE_BYTES_MAX} bytes`);
   }
   if (pending.length > 0)
     yield linesIn((mayBeCut ? lastText : decodeText)(pending, encoding ?? encodingOf(pending), count));
 }
 
-/** Without half a character at its end: then the text was cut off there, and is in no other encoding. */
+/** Drops an incomplete final character, which indicates truncation rather than a different encoding. */
 function lastText(bytes: Uint8Array, encoding: TextEncoding, linesBefore: number): string {
   try {
     return new TextDecoder(encoding, { fatal: true }).decode(bytes, { stream: true });
@@ -92,7 +97,7 @@ function lastText(bytes: Uint8Array, encoding: TextEncoding, linesBefore: number
 
 function linesIn(text: string): string[] {
   const lines = text.split(/\r\n|\n|\r/);
-  // What is behind the last line's end is no line.
+  // The final line ending does not start another line.
   if (lines.at(-1) === '') lines.pop();
   return lines;
 }
@@ -105,7 +110,7 @@ function joined(first: Uint8Array, second: Uint8Array): Uint8Array {
   return bytes;
 }
 
-/** Behind the next line's end, from `at` on. */
+/** Returns the offset after the first line ending at or after `at`. */
 function endOfLine(bytes: Uint8Array, encoding: TextEncoding, at: number): number {
   const size = sizeOf(encoding);
   for (let i = at; i < bytes.length; i += size) {
@@ -115,7 +120,7 @@ function endOfLine(bytes: Uint8Array, encoding: TextEncoding, at: number): numbe
   return bytes.length;
 }
 
-/** Behind the last line's end; a CR that comes last may be half of one. 0: there is none. */
+/** Returns the offset after the last line ending, or 0 if there is none. A trailing CR may be half of a CR LF. */
 function endOfLines(bytes: Uint8Array, encoding: TextEncoding): number {
   const size = sizeOf(encoding);
   const last = bytes.length - (bytes.length % size) - size;
@@ -128,7 +133,7 @@ function endOfLines(bytes: Uint8Array, encoding: TextEncoding): number {
 
 const sizeOf = (encoding: TextEncoding): number => (encoding === 'utf-8' ? 1 : 2);
 
-/** No byte of a longer character of UTF-8 is below 0x80. */
+/** Returns the code unit at `at`. In UTF-8, no byte of a multi-byte character is below 0x80, so none is CR or LF. */
 function unitAt(bytes: Uint8Array, encoding: TextEncoding, at: number): number | undefined {
   if (encoding === 'utf-8') return bytes[at];
   const [low = 0, high = 0] = encoding === 'utf-16le' ? [bytes[at], bytes[at + 1]] : [bytes[at + 1], bytes[at]];

@@ -1,16 +1,19 @@
-/** Which types there are at a place: asked for by name, so that it costs the same however much is there. */
+/** Finds the types stored at a key or field. It fetches only names, so the cost does not depend on the values' size. */
 import { keySegment, type Query } from '../src/client/index.ts';
 import { type SourceOptions, sourceOf } from './source.ts';
 
-/** Lists and documents are named as such; `map` means ordinary fields. `fields`: on the way through maps; none: of the key itself. */
+/**
+ * Returns the types at `key`, or at the nested map field `fields` under it. Lists and documents are reported as `list`
+ * and `document`; `map` means ordinary fields.
+ */
 export async function typesAt(key: string, fields: readonly string[], options: SourceOptions): Promise<string[]> {
   const name = fields.at(-1);
   if (name === undefined) {
-    // Of all that begin with it, a key itself comes first.
+    // A key sorts first among all keys that start with it.
     const items = await itemsAt('/v1/keys', { prefix: key, limit: 1 }, options);
     return items.filter((item) => item.key === key).flatMap(typesOf);
   }
-  // From the next name there can be, backwards.
+  // List backwards from the smallest name greater than `name`.
   const query = { type: 'map', field: fields.slice(0, -1), after: `${name}\0`, reverse: 'true', limit: 1 };
   const items = await itemsAt(`/v1/keys/${keySegment(key)}`, query, options);
   return items.filter((item) => item.field === name).flatMap(typesOf);
@@ -23,7 +26,7 @@ interface Item {
   readonly kinds?: readonly string[];
 }
 
-/** What people call a thing in an answer: a map may be a list, a document, or several of them. */
+/** Returns the user-facing types of an item. A map may hold a list, documents and ordinary fields. */
 export const typesOf = ({ type, kinds }: Item): readonly string[] => kinds ?? [type];
 
 async function itemsAt(path: string, query: Query, options: SourceOptions): Promise<readonly Item[]> {

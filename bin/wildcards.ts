@@ -1,17 +1,17 @@
-/** Prefixes of keys, where people expect patterns. */
+/** A hint for users who type a wildcard pattern where a key prefix is expected. */
 import { shellWord } from './format.ts';
 import { note } from './output.ts';
 
 /**
- * Who asks for `user:*` means all that begins with `user:`. `again`: how that is asked for. undefined: it has no wildcard. To be told
- * where nothing was found, since an asterisk may be part of a key.
+ * Returns a hint that suggests `user:` for `user:*`, or undefined if `text` has no wildcard. `again` is the command to
+ * suggest. An asterisk can be part of a key, so callers that search show the hint only if they found nothing.
  */
 export function wildcardHint(text: string, again: string): string | undefined {
   const at = text.search(/[*%]/);
   if (at < 0) return undefined;
   const beginning = text.slice(0, at);
   const way = `${again}${beginning === '' ? '' : ` ${shellWord(beginning)}`}`;
-  return `There are no wildcards: ${shellWord(text)} is taken as it is. For all keys that begin so: ${way}`;
+  return `Wildcards are not supported: ${shellWord(text)} is matched literally. To match by prefix: ${way}`;
 }
 
 export function tellOfWildcards(text: string, again: string): void {

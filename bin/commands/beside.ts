@@ -1,11 +1,13 @@
 /**
- * What else is where somebody writes. Several types may live under one key, and who types `set visits 10`, then `incr visits`, has a
- * register and a counter: each is right by itself, and hardly what was meant. So a command that writes says what is beside it, and how
- * to get what was probably meant.
+ * Warns when a write goes to a key that also holds another type. For example, `set visits 10` followed by `incr visits`
+ * creates a register and a counter. That is valid but rarely intended, so the command names the other type and suggests
+ * what the user probably meant.
  *
- * One mix is refused: a field in a list, or list items in a map. Both are stored in one map, which programs then read as neither.
+ * One combination is rejected: named fields in a list, or list items in a map. Both are stored in the same map, which
+ * programs then cannot read as either type.
  *
- * It is asked while the write is under way, for names and types alone. Where that cannot be told, nothing is.
+ * The lookup for the warning runs concurrently with the write and fetches only names and types. If it fails, no warning
+ * is printed.
  */
 import { isOfList } from '../documents.ts';
 import { EXIT, Failure } from '../failure.ts';
@@ -15,7 +17,7 @@ import { sourceOf } from '../source.ts';
 import { typesAt } from '../types-at.ts';
 import { pathOf, type PlaceOptions } from './data.ts';
 
-/** How each type is changed. */
+/** The command that changes each type. */
 const CHANGES: Readonly<Record<string, (place: string) => string>> = {
   register: (place) => `hearsay set ${place} VALUE`,
   counter: (place) => `hearsay incr ${place} AMOUNT`,
@@ -30,7 +32,7 @@ const CHANGES: Readonly<Record<string, (place: string) => string>> = {
 const placeText = (key: string, way: readonly string[]): string =>
   [key, ...way.flatMap((field) => ['--field', field])].map(shellWord).join(' ');
 
-/** The places on the way to `fields`, each with the type that a write of `type` at the end changes there. */
+/** Returns each map on the path to `fields`, and the target itself, with the type that the write changes there. */
 const waysTo = (fields: readonly string[], type: string): { way: readonly string[]; expected: string }[] => [
   ...fields.map((field, depth) => ({ way: fields.slice(0, depth), expected: isOfList(field) ? 'list' : 'map' })),
   { way: fields, expected: type },
@@ -47,18 +49,18 @@ export async function refuseMixing(key: string, type: string, options: PlaceOpti
     if (!types.includes(other) || types.includes(expected)) continue;
     const place = placeText(key, way);
     const lacks = other === 'list' ? 'named fields' : 'list items';
-    const hint = `To change the ${other}: ${CHANGES[other]?.(place)}. Or use another key.`;
-    throw new Failure(EXIT.failed, 'TypeMismatch', `${place} is a ${other}, which has no ${lacks}`, { hint });
+    const hint = `Use another key, or change the ${other} with: ${CHANGES[other]?.(place)}`;
+    throw new Failure(EXIT.failed, 'TypeMismatch', `${place} is a ${other}, which has no ${lacks}.`, { hint });
   }
 }
 
 /**
- * Looks, and returns what tells of it, once the write is done. `value`: what the register is set to. Nothing is asked or told with
- * `--json`: that is for programs, which know what they write.
+ * Starts the lookup and returns a function that prints the warnings. Call that function after the write. `value` is the
+ * register's new value. Does nothing with `--json`, which is meant for programs.
  */
 export function besides(key: string, type: string, options: PlaceOptions, value?: Json): () => Promise<void> {
   if (options.json) return async () => {};
-  // A field is in a map: whatever else is on the way to it is beside that.
+  // Writing a field also changes every enclosing map, so check each level.
   const looks = waysTo(options.field ?? [], type).map(async ({ way, expected }) => ({
     way,
     expected,
@@ -71,7 +73,7 @@ export function besides(key: string, type: string, options: PlaceOptions, value?
         const meant = await meantBy({ key, way, place, type: expected, other, value }, options).catch(() => undefined);
         const advice = meant ?? adviceOn(other, place);
         note(
-          `${place} also has a ${other}, which stays as it is; this changed its ${expected}.\n${advice}${deletionOf(other, place)}`,
+          `${place} also holds a ${other}, which is unchanged. This command changed its ${expected}.\n${advice}${deletionOf(other, place)}`,
         );
       }
     }
@@ -99,7 +101,7 @@ interface Beside {
   readonly value: Json | undefined;
 }
 
-/** Numbers that were set and are counted on, or the other way round. */
+/** Suggests the right `incr` if the user set a number and then incremented it, or the reverse. */
 async function meantBy(
   { key, way, place, type, other, value }: Beside,
   options: PlaceOptions,
@@ -111,7 +113,7 @@ async function meantBy(
   if (!isWhole(there)) return undefined;
   const missing = isSet ? value - there : there;
   if (missing === 0) return undefined;
-  const aim = isSet ? `To bring the counter to ${value}` : `To count on from ${there}`;
+  const aim = isSet ? `To set the counter to ${value}` : `To continue counting from ${there}`;
   return `${aim}: hearsay incr ${place} ${missing}`;
 }
 

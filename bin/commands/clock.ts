@@ -1,4 +1,4 @@
-/** `hearsay clock`: what has this node seen, by actor and node? With `--diff URL`: what of it has the other not seen? */
+/** `hearsay clock`: the events that a node has seen, by actor and node. `--diff URL` compares two nodes' clocks. */
 import type { ActorReport, ClockAnswer } from '../../src/client/index.ts';
 import { EXIT } from '../failure.ts';
 import { note, print, printJson } from '../output.ts';
@@ -10,7 +10,7 @@ export interface ClockOptions extends NodeOptions, PageOptions {
   readonly diff?: string;
 }
 
-/** Both bounds belong to it. */
+/** Both bounds are inclusive. */
 type Range = readonly [from: number, to: number];
 
 const HEAD = ['ACTOR', 'NODE', 'EVENTS', 'SEEN', ''];
@@ -39,7 +39,9 @@ export async function clock({ json, diff, ...options }: ClockOptions): Promise<v
   for (const line of rowsText(HEAD, rows)) await print(line);
   if (last === undefined) return;
   const { hash, events, actors, residue } = last;
-  note(`clock ${hash}: ${events} events of ${actors} actors${residue === 0 ? '' : `, and ${residue} in part`}`);
+  note(
+    `Clock ${hash}: ${events} events from ${actors} actors${residue === 0 ? '' : `, and ${residue} more known only for individual records`}.`,
+  );
 }
 
 const actorsOf = (
@@ -53,7 +55,7 @@ const actorsOf = (
     return answer;
   }, options);
 
-/** Some ranges; a clock that was pushed to has many for a moment. */
+/** Pushes can briefly fragment a clock into many ranges, so only the first few are shown. */
 const RANGES_SHOWN = 4;
 
 function rangesText(ranges: readonly Range[]): string {
@@ -62,7 +64,7 @@ function rangesText(ranges: readonly Range[]): string {
   return shown.join(', ') + (left === 0 ? '' : `, and ${left} more`);
 }
 
-// ---------------------------------------------------------------- two clocks
+// ---------------------------------------------------------------- comparing two clocks
 
 async function difference(here: Source, there: Source, isJson: boolean): Promise<void> {
   const [mine, theirs] = await Promise.all([here, there].map(allOf));
@@ -78,7 +80,7 @@ async function difference(here: Source, there: Source, isJson: boolean): Promise
   if (rows.length > 0) process.exitCode = EXIT.failed;
   if (isJson) return;
   for (const line of rowsText(['ACTOR', 'NODE', 'ONLY HERE', 'ONLY THERE'], rows)) await print(line);
-  if (rows.length === 0) note('the clocks are equal: both have seen the same events');
+  if (rows.length === 0) note('The clocks are equal: both nodes have seen the same events.');
 }
 
 async function allOf(source: Source): Promise<Map<string, ActorReport>> {
@@ -87,7 +89,7 @@ async function allOf(source: Source): Promise<Map<string, ActorReport>> {
   return actors;
 }
 
-/** What is in `some` and not in `others`. Both are in order. */
+/** Returns the ranges in `some` that are not in `others`. Both must be sorted. */
 export function minus(some: readonly Range[], others: readonly Range[]): Range[] {
   const left: Range[] = [];
   for (const [from, to] of some) {

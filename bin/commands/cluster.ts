@@ -1,4 +1,4 @@
-/** The commands about the cluster: who is in it, how others come in, and how one leaves. */
+/** The cluster commands: listing, inviting and removing members, leaving, and managing keys and tokens. */
 import { type Client, ClientError, type ListedToken, type Member, type Status } from '../../src/client/index.ts';
 import { generateKey, type Invitation, loadKey, saveKey } from '../../src/index.ts';
 import { connect, type NodeAddress, parseNodeUrl } from '../client.ts';
@@ -25,13 +25,13 @@ export async function members({ json, ...options }: NodeOptions): Promise<void> 
       )
     : items.map((item) => memberRow(item).join('\t'));
   for (const line of lines) await print(line);
-  if (items.length === 0) note('no members yet: nothing was written here, and nobody was met');
+  if (items.length === 0) note('No members yet: this node has not written anything or connected to a peer.');
 }
 
-/** Of an id on a terminal: enough to name it by, to other commands. */
+/** The length of a node id on a terminal. Other commands accept a prefix of this length. */
 const SHORT = 8;
 
-/** `incarnation`: how often it said anew that it is there. φ: how unusual its silence is, beyond 8 it is suspect. */
+/** A node raises its `incarnation` to announce itself again. φ measures how unusual its silence is; 8 is suspect. */
 function memberRow(
   { node, name, role, status, addresses, isSelf, incarnation, peer }: Member,
   length?: number,
@@ -50,27 +50,27 @@ function memberRow(
   ];
 }
 
-// ---------------------------------------------------------------- coming in
+// ---------------------------------------------------------------- joining
 
 export interface InviteOptions extends NodeOptions {
-  /** Read the key there, and ask no node. */
+  /** Read the key from this directory instead of contacting a node. */
   readonly dir?: string;
   readonly app?: boolean;
   readonly qr?: boolean;
 }
 
-/** The key never goes over HTTP: it is read from the directory, by whoever may read it there. */
+/** The key is never sent over HTTP. It is read from the data directory, so the user needs read access to that. */
 export async function invite({ dir, json, ...options }: InviteOptions): Promise<void> {
-  if (options.qr === true) throw usageFailure('--qr goes with --app');
+  if (options.qr === true) throw usageFailure('--qr requires --app.');
   const status = dir === undefined ? await statusAt(options) : null;
   const home = dir ?? status?.storage.dir ?? null;
   const key = home === null ? undefined : keyIn(home);
   if (key === undefined) {
     const hint =
       status?.role === 'leaf'
-        ? 'A leaf never has it: ask a member.'
-        : 'A node that others are to join is started with --lan, or with --host: then it has one.';
-    throw new Failure(EXIT.failed, 'KeyMissing', 'there is no cluster key here to invite anybody with', { hint });
+        ? 'A leaf never has the key. Run this command on a member.'
+        : 'Start the node with --lan or --host so that it has a key and other nodes can join.';
+    throw new Failure(EXIT.failed, 'KeyMissing', 'Cannot create an invitation: no cluster key was found.', { hint });
   }
   const addresses = outsideAddressesOf(status);
   const isOnLan = status === null || status.peers.discovery !== null;
@@ -81,31 +81,31 @@ export async function invite({ dir, json, ...options }: InviteOptions): Promise<
   ];
   if (json) return printJson({ key: key.text(), addresses, lines });
   if (lines.length === 0) throw outOfReach();
-  note('Whoever has this key is a member of the cluster. On another machine:');
+  note('Anyone who has this key can join the cluster as a member. Run this on another machine:');
   for (const line of lines) await print(line);
 }
 
-/** Where others reach the node, the best first. */
+/** Returns the addresses at which other machines can reach the node, best first. */
 const outsideAddressesOf = (status: Status | null): string[] =>
   (status?.members.find(({ isSelf }) => isSelf)?.addresses ?? []).filter(isOutside);
 
 const isOutside = (url: string): boolean => !isLoopbackHost(new URL(url).hostname);
 
 const outOfReach = (): Failure =>
-  new Failure(EXIT.failed, 'AddressUnavailable', 'other machines cannot reach this node', {
-    hint: 'Start it again with --lan, or with --host 0.0.0.0.',
+  new Failure(EXIT.failed, 'AddressUnavailable', 'Other machines cannot reach this node.', {
+    hint: 'Restart it with --lan or --host 0.0.0.0.',
   });
 
 export async function inviteToApp({ dir, json, qr, ...options }: InviteOptions): Promise<void> {
-  if (dir !== undefined) throw usageFailure('--app asks a running node, and --dir looks into a directory');
-  // An address by which it was reached from elsewhere is one that works.
+  if (dir !== undefined) throw usageFailure('--app needs a running node and cannot be used with --dir.');
+  // Prefer the URL that this command uses, unless it is loopback: it is known to work.
   const asked = parseNodeUrl(options.url).href;
   const [address] = isOutside(asked) ? [asked] : outsideAddressesOf(await statusAt(options));
   if (address === undefined) throw outOfReach();
   const { json: invitation } = await connect(options).request<Invitation>('POST', '/v1/invitations', { body: {} });
   const url = inviteUrl(appUrlOf(address), invitation.code);
   if (json) return printJson({ ...invitation, url });
-  note('For one phone, within a day:');
+  note('This invitation is valid for one device and expires in a day:');
   await print(url);
   if (isTerminal || qr === true) for (const line of await qrLines(url)) await print(line);
 }
@@ -115,7 +115,7 @@ async function statusAt(address: NodeAddress): Promise<Status> {
     return await connect(address).status();
   } catch (error) {
     if (!(error instanceof ClientError) || error.code !== 'Unreachable') throw error;
-    const hint = 'Name the node with --url, or where it does not run, its directory with --dir.';
+    const hint = "Pass the node's URL with --url or, if it is not running, its directory with --dir.";
     throw new Failure(EXIT.unreachable, 'Unreachable', error.message, { hint, cause: error });
   }
 }
@@ -130,7 +130,7 @@ function keyIn(dir: string): ReturnType<typeof loadKey> {
   }
 }
 
-// ---------------------------------------------------------------- going
+// ---------------------------------------------------------------- leaving and removing
 
 export interface LeaveOptions extends NodeOptions {
   /** ms */
@@ -141,13 +141,20 @@ export async function leave({ json, timeout, ...options }: LeaveOptions): Promis
   const client = connect(options);
   const others = (await client.members()).filter(({ isSelf, isCurrent }) => isCurrent && !isSelf);
   if (others.length === 0) {
-    throw new Failure(EXIT.failed, 'LeaveFailed', 'this node is the only member: nobody is there to take over', {
-      hint: 'To end it, stop it; its data is in its directory alone.',
-    });
+    throw new Failure(
+      EXIT.failed,
+      'LeaveFailed',
+      'This node is the only member, so no other node can take over its data.',
+      {
+        hint: 'Stop the node instead. Its directory holds the only copy of the data.',
+      },
+    );
   }
   const answer = await client.leave({ timeoutMs: timeout });
   if (json) return printJson(answer);
-  note('It has left the cluster, and ends. Its data stays in its directory; started again, it comes back.');
+  note(
+    'The node has left the cluster and is exiting. Its data stays in its directory. It rejoins if you start it again.',
+  );
 }
 
 export interface RemoveOptions extends NodeOptions {
@@ -160,14 +167,14 @@ export async function removeMember(given: string, { json, force, ...options }: R
   const answer = await client.removeMember(node, { isForced: force });
   if (json) return printJson(answer);
   note(
-    `${oneLine(name)} (${node}) is removed. What only it had is lost to the cluster, until it comes back: --rejoin.`,
+    `Removed ${oneLine(name)} (${node}). Writes that only it had are lost to the cluster unless it starts with --rejoin.`,
   );
 }
 
-/** Fewer digits of an id say too little. */
+/** The minimum length of an id prefix. */
 const PREFIX_MIN = 4;
 
-/** By its id, the beginning of it, or its name, when that is one node's alone. */
+/** Finds a member by id, id prefix or name. Throws unless exactly one matches. */
 function memberOf(items: readonly Member[], given: string): Member {
   const isMeant = ({ node, name }: Member): boolean =>
     name === given || node === given || (given.length >= PREFIX_MIN && node.startsWith(given));
@@ -175,23 +182,23 @@ function memberOf(items: readonly Member[], given: string): Member {
   const [member, ...others] = meant;
   if (member === undefined) {
     const isGone = items.some((item) => isMeant(item));
-    const text = isGone ? `'${oneLine(given)}' was removed already` : `no member is called '${oneLine(given)}'`;
+    const text = isGone ? `'${oneLine(given)}' was already removed.` : `No member matches '${oneLine(given)}'.`;
     throw new Failure(EXIT.failed, 'MemberUnknown', text, { hint: 'See: hearsay members' });
   }
   if (others.length === 0) return member;
   const list = meant.map(({ node, name }) => `${oneLine(name)} ${node}`).join(', ');
-  throw usageFailure(`'${oneLine(given)}' may be any of ${list}`, 'Say which by its id.');
+  throw usageFailure(`'${oneLine(given)}' matches several members: ${list}.`, 'Use the node id.');
 }
 
 // ---------------------------------------------------------------- keys and tokens
 
-/** Asks no node: a key is random, and is good once nodes are started with it. */
+/** Contacts no node. A key is random, and takes effect when nodes are started with it. */
 export async function createKey(file: string | undefined, { json }: { readonly json?: boolean }): Promise<void> {
   const key = generateKey();
   if (file !== undefined) saveKey(file, key);
   if (json) return printJson({ key: file === undefined ? key.text() : null, file: file ?? null });
   if (file === undefined) return print(key.text());
-  note(`The new key is in ${file}. Whoever has it is a member of the cluster that is started with it.`);
+  note(`Saved the new key to ${file}. Anyone who has it can join a cluster that uses it.`);
 }
 
 export interface TokenOptions extends NodeOptions {
@@ -203,14 +210,14 @@ export interface TokenOptions extends NodeOptions {
 
 export async function createToken(name: string, { json, mode, prefix, ttl, ...options }: TokenOptions): Promise<void> {
   if (ttl === 0)
-    throw usageFailure('a token that has expired already is for nothing', 'Leave --ttl out, or give it time.');
+    throw usageFailure('A token with --ttl 0 would expire immediately.', 'Omit --ttl, or pass a longer duration.');
   const expiresMs = ttl === undefined ? null : Date.now() + ttl;
   const answer = await connect(options).createToken({ name, mode, prefixes: prefix ?? [''], expiresMs });
   if (json) return printJson(answer);
   note(
     mode === 'admin'
-      ? `token ${answer.id}; it is shown this once, and whoever has it may do everything`
-      : `token ${answer.id}; it is shown this once. One for each leaf: hearsay start --role leaf --token-file FILE --join …`,
+      ? `Created token ${answer.id}. It is shown only once. Anyone who has it has full access.`
+      : `Created token ${answer.id}. It is shown only once. Give each leaf its own: hearsay start --role leaf --token-file FILE --join …`,
   );
   for (const each of prefix ?? []) tellOfWildcards(each, '--prefix');
   await print(answer.token);
@@ -232,7 +239,7 @@ export async function listTokens({ json, ...options }: NodeOptions): Promise<voi
   ]);
   const head = ['ID', 'NAME', 'MODE', 'PREFIXES', 'EXPIRES', 'STATE'];
   for (const line of isTerminal ? table(head, rows) : rows.map((row) => row.join('\t'))) await print(line);
-  if (items.length === 0) note('no tokens');
+  if (items.length === 0) note('No tokens.');
 }
 
 export async function revokeToken(given: string, { json, ...options }: NodeOptions): Promise<void> {
@@ -240,7 +247,7 @@ export async function revokeToken(given: string, { json, ...options }: NodeOptio
   const id = /^[0-9a-f]{16}$/.test(given) ? given : await idOfToken(client, given);
   const answer = await client.revokeToken(id);
   if (json) return printJson(answer);
-  note(`token ${id} is revoked: here at once, at other members as they hear of it`);
+  note(`Revoked token ${id}. This node rejects it immediately, and other members do once they have synced.`);
 }
 
 async function idOfToken(client: Client, given: string): Promise<string> {
@@ -250,11 +257,11 @@ async function idOfToken(client: Client, given: string): Promise<string> {
   const [token, ...others] = meant;
   if (token !== undefined && others.length === 0) return token.id;
   if (token === undefined) {
-    const text = `no token that is valid is called '${oneLine(given)}'`;
+    const text = `No active token matches '${oneLine(given)}'.`;
     throw new Failure(EXIT.failed, 'NotFound', text, { hint: 'See: hearsay token list' });
   }
   throw usageFailure(
-    `'${oneLine(given)}' may be any of ${meant.map(({ id }) => id).join(', ')}`,
-    'Say which by its id.',
+    `'${oneLine(given)}' matches several tokens: ${meant.map(({ id }) => id).join(', ')}.`,
+    'Use the token id.',
   );
 }

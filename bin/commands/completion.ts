@@ -1,18 +1,18 @@
 /**
- * `hearsay completion`: a script for the shell, made from the tree of commands itself, so that it cannot know of an option that
- * is none, or miss one. Completing runs nothing of ours: to start Node for every press of a key would be felt.
+ * `hearsay completion`: prints a shell completion script. It is generated from the command tree, so it always matches
+ * the real options. The script never runs hearsay, because starting Node on each key press would be noticeably slow.
  */
 import type { Command, Option } from 'commander';
 import { print } from '../output.ts';
 
 export type Shell = 'bash' | 'zsh';
 
-/** One command of the tree, by the names that lead to it: `members remove`; the program itself is ''. */
+/** A command in the tree. `path` is its full name, such as `members remove`, or '' for the program itself. */
 interface Node {
   readonly path: string;
   readonly commands: readonly Command[];
   readonly options: readonly Option[];
-  /** Choices of its arguments. */
+  /** The allowed values of its arguments. */
   readonly choices: readonly string[];
 }
 
@@ -39,7 +39,7 @@ function* nodesOf(command: Command, path: string): Generator<Node> {
 
 const flagsOf = ({ short, long }: Option): string[] => [short, long].filter((flag) => flag !== undefined);
 
-/** What may follow an option, for the shell. */
+/** The kind of value that follows an option. */
 type Value = { readonly words: readonly string[] } | 'file' | 'directory' | 'other';
 
 function valueOf({ argChoices, flags }: Option): Value | undefined {
@@ -51,7 +51,7 @@ function valueOf({ argChoices, flags }: Option): Value | undefined {
 
 const quoted = (text: string): string => `'${text.replaceAll("'", `'\\''`)}'`;
 
-/** The shell's patterns of `PATH:OPTION` for which one and the same is to be offered. */
+/** Returns the shell `case` branches for option values, grouping the `PATH:OPTION` patterns that share a completion. */
 function valueCases(nodes: readonly Node[], actionOf: (value: Value) => string): string[] {
   const patterns = new Map<string, string[]>();
   for (const { path, options } of nodes) {
@@ -68,7 +68,7 @@ function valueCases(nodes: readonly Node[], actionOf: (value: Value) => string):
   return [...patterns].map(([action, each]) => `    ${each.join('|')})\n      ${action}\n      return\n      ;;`);
 }
 
-/** Follows the words that are names of commands; both shells understand it. `words`: what is typed, `$i` of them. */
+/** Returns shell code, valid in bash and zsh, that appends `word` to `$path` if it names a subcommand. */
 function pathLoop(nodes: readonly Node[], word: string): string {
   const paths = nodes.filter(({ path }) => path !== '').map(({ path }) => quoted(path));
   return `    case "\${path:+$path }${word}" in
@@ -89,7 +89,7 @@ function bashScript(nodes: readonly Node[]): string {
     const all = [...commands.map((each) => each.name()), ...choices, ...options.flatMap(flagsOf)];
     return `    ${quoted(path)}) words=${quoted(all.join(' '))} ;;`;
   });
-  return `# Completion of hearsay for bash. To have it in every shell, in ~/.bashrc:
+  return `# Completion of hearsay for bash. To enable it, add this line to ~/.bashrc:
 #   source <(hearsay completion bash)
 _hearsay() {
   local current=\${COMP_WORDS[COMP_CWORD]} previous=\${COMP_WORDS[COMP_CWORD - 1]} path='' words='' i
@@ -126,7 +126,7 @@ function zshScript(nodes: readonly Node[]): string {
     return `    ${quoted(path)}) told=(${items.join(' ')}) ;;`;
   });
   return `#compdef hearsay
-# Completion of hearsay for zsh. To have it in every shell, in ~/.zshrc, behind compinit:
+# Completion of hearsay for zsh. To enable it, add this line to ~/.zshrc after compinit:
 #   source <(hearsay completion zsh)
 _hearsay() {
   local path_='' i
@@ -142,6 +142,6 @@ ${described.join('\n')}
   esac
   _describe command told
 }
-# Loaded from a file of fpath, or sourced.
+# The script is either autoloaded from fpath or sourced.
 if [[ \${funcstack[1]} == _hearsay ]]; then _hearsay "$@"; else compdef _hearsay hearsay; fi`;
 }

@@ -1,4 +1,4 @@
-/** The commands that read values of a running node. Each is a request or a few; docs/reference/HTTP.md has their answers. */
+/** The commands that read values: `get` and `ls`. docs/reference/HTTP.md describes the responses. */
 import { ClientError, keySegment, type Query, type StoredDocument } from '../../src/client/index.ts';
 import { parseValue } from '../arguments.ts';
 import { jsonText } from '../controls.ts';
@@ -12,13 +12,13 @@ import { type Source, sourceOf, type NodeOptions } from '../source.ts';
 import { typesOf } from '../types-at.ts';
 import { tellOfWildcards, wildcardHint } from '../wildcards.ts';
 
-/** What is asked of other members. */
+/** Quorum and session options. */
 interface AskingOptions {
   readonly w?: string;
   readonly r?: string;
   /** ms */
   readonly timeout?: number;
-  /** The file of the session's token. */
+  /** The file that holds the session token. */
   readonly session?: string;
 }
 
@@ -27,7 +27,7 @@ export interface PlaceOptions extends NodeOptions, AskingOptions {
   readonly type?: string;
 }
 
-/** Which part of a listing; without any of it `get` prints the whole. */
+/** Pagination options. Without any of them, `get` prints the whole value. */
 interface PageOptions {
   readonly after?: string | undefined;
   readonly limit?: number;
@@ -48,14 +48,14 @@ interface Thing {
   readonly conflicts?: readonly Json[];
 }
 
-/** A key of the store, or a field of a map, as one type. */
+/** One type of a key, or of a map field, in a listing. */
 interface Listed {
   readonly key?: string;
   readonly field?: string;
   readonly type: string;
   readonly kinds?: readonly string[];
   readonly value?: Json;
-  /** Where sizes were asked for. */
+  /** Present if sizes were requested. */
   readonly records?: number;
   readonly bytes?: number;
   readonly isMore?: boolean;
@@ -72,7 +72,7 @@ export const placeQuery = ({ field, type, w, r, timeout }: PlaceOptions, typeDef
   timeoutMs: timeout,
 });
 
-/** A request that goes on with a session, and may take as long as it was told. */
+/** Sends a request for a key. It continues the session, if any, and allows for `timeout`. */
 export async function ask<Answer extends object>(
   { timeout, session, ...options }: PlaceOptions,
   method: string,
@@ -92,7 +92,7 @@ export async function ask<Answer extends object>(
     file.keep(headers);
     return json;
   } catch (error) {
-    // A write that too few members have in time stands, and what comes next has to see it.
+    // A write that misses its quorum is still applied, so the session must include it.
     if (error instanceof ClientError && error.headers !== null) file.keep(error.headers);
     throw error;
   }
@@ -113,7 +113,7 @@ export async function get(key: string, options: GetOptions): Promise<void> {
   }
   const answer = await ask<Thing | { values: readonly Thing[] }>(options, 'GET', key, placeQuery(options)).catch(
     async (error: unknown) => {
-      // A document may be larger than a map that is printed whole.
+      // A document can be printed even if its map is too large for one response.
       const documents =
         options.json || options.type === 'list' || !isTooLarge(error) ? [] : await documentsOf(key, options);
       for (const document of documents) await print(valueText(documentText(document)));
@@ -132,7 +132,8 @@ export async function get(key: string, options: GetOptions): Promise<void> {
     if (kinds.length > 0)
       for (const document of await documentsOf(key, options))
         await print(label('document') + valueText(documentText(document)));
-    if (conflicts !== undefined) note(`${conflicts.length} concurrent values, this one won; --json shows them all`);
+    if (conflicts !== undefined)
+      note(`This value won among ${conflicts.length} concurrent values. Use --json to see them all.`);
   }
 }
 
@@ -145,7 +146,7 @@ async function documentsOf(key: string, options: PlaceOptions): Promise<readonly
   return (await source.ask<{ items: readonly StoredDocument[] }>('GET', path, query)).items;
 }
 
-/** What reads as off, 0 or empty is not there: who has just put a flag off may wonder. */
+/** Explains `NotFound`, which may surprise a user who has just disabled a flag or emptied a set. */
 function withHint(error: unknown, key: string): unknown {
   const { code, message } = error as { code?: unknown; message: string };
   if (code !== 'NotFound') return error;
@@ -154,9 +155,9 @@ function withHint(error: unknown, key: string): unknown {
 }
 
 const NOTHING_HINT =
-  'A flag that is off, a counter at 0 and an empty set are not there either. They read so with their --type.';
+  'A disabled flag, a counter at 0 and an empty set also count as not found. Pass --type to read them.';
 
-/** A set, a map or a list of any size, a page at a time. */
+/** Prints a set, map or list of any size, page by page. */
 async function getPages(key: string, { after, ...options }: GetOptions): Promise<void> {
   await using source = await sourceOf(options);
   const path = pathOf(key);
@@ -185,8 +186,8 @@ async function getPages(key: string, { after, ...options }: GetOptions): Promise
     }
     default:
       throw usageFailure(
-        'parts are of sets, maps and lists',
-        'Say which it is: --type set, set-remove-wins, map or list.',
+        'Only sets, maps and lists can be read in pages.',
+        'Pass --type set, set-remove-wins, map or list.',
       );
   }
 }
@@ -211,16 +212,19 @@ export async function list(prefix: string, options: ListOptions): Promise<void> 
   const pages = pagesOf<Listed>(source, '/v1/keys', query, options, nameCount);
   const count = await printListing(pages, 'KEY', options);
   if (count > 0 || options.json) return;
-  note('no keys');
+  note('No keys.');
   tellOfWildcards(prefix, 'hearsay ls');
 }
 
-/** How much of a listing comes where nothing is said of it. */
+/** The default for `--limit`. */
 const LIMIT_DEFAULT = 100;
-/** The most that one request gives. */
+/** The maximum number of items per request. */
 const PAGE_LIMIT_MAX = 1_000;
 
-/** The pages of a listing; says on standard error where there are more. `countOf`: what of a page counts for the limit. */
+/**
+ * Yields the pages of a listing, and prints the cursor to standard error if more remain. `countOf` returns how much a
+ * page counts towards the limit.
+ */
 async function* pagesOf<Item>(
   source: Source,
   path: string,
@@ -242,15 +246,15 @@ async function* pagesOf<Item>(
     left -= countOf(items);
     cursor = next;
   }
-  note(`there are more: --after ${jsonText(cursor)}, or --all`);
+  note(`More results are available. Use --after ${jsonText(cursor)}, or --all.`);
 }
 
 const nameOf = ({ key, field }: Listed): string => key ?? field ?? '';
 
-/** One name may come with several types. */
+/** Counts distinct names, because a name appears once for each of its types. */
 const nameCount = (items: readonly Listed[]): number => new Set(items.map(nameOf)).size;
 
-/** Returns how many lines it printed. */
+/** Returns the number of items printed. */
 async function printListing(
   pages: AsyncIterable<readonly Listed[]>,
   head: 'KEY' | 'FIELD',
@@ -264,18 +268,20 @@ async function printListing(
     corruptCount += items.filter(({ isDamaged }) => isDamaged === true).length;
   }
   if (corruptCount > 0) {
-    note(`The disk has damaged ${corruptCount} of them: "hearsay verify" says what to do.`);
+    note(
+      `${corruptCount} of these ${corruptCount === 1 ? 'is' : 'are'} corrupt on disk. Run "hearsay verify" for details.`,
+    );
     process.exitCode = EXIT.failed;
   }
   return count;
 }
 
-/** With `head`, a table on a terminal begins with its titles. */
+/** On a terminal, the table starts with a header row unless `head` is null. */
 function lines(items: readonly Listed[], { json, keys }: ListOptions, head: string | null): string[] {
   if (json) return items.map(jsonText);
   if (keys) return [...new Set(items.map((item) => keyLine(nameOf(item))))];
   const rows = items.flatMap((item) => {
-    // A size is that of the whole map, so it has one row.
+    // The size covers the whole map, so the map gets a single row.
     const types = item.records === undefined ? typesOf(item) : [typesOf(item).join('+')];
     return types.map((type) => [oneLine(nameOf(item)), type, ...detailsOf(item, type)]);
   });
@@ -284,7 +290,7 @@ function lines(items: readonly Listed[], { json, keys }: ListOptions, head: stri
   return rows.length === 0 ? [] : table([head ?? '', 'TYPE', ...titles], rows).slice(head === null ? 1 : 0);
 }
 
-/** Its value, or, where that was asked for, how much it is. */
+/** Returns the cells for the value, or for the size if sizes were requested. */
 function detailsOf(item: Listed, type: string): string[] {
   const { value, records, bytes = 0, isMore, isDamaged } = item;
   if (isDamaged === true) return ['(damaged)'];

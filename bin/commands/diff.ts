@@ -1,9 +1,10 @@
 /**
- * `hearsay diff URL URL`: are two nodes equal, and if not, which records differ, and what has one that the other lacks?
+ * `hearsay diff URL URL`: lists the records that differ between two nodes, and the events that each one lacks.
  *
- * Each is asked for what it has seen and a holder of the other's clock has not; the two answers are put together by path. So
- * the work is that of the difference. Where clocks are equal and contents are not, events were lost on one of the two: no
- * clock tells which, and `--deep` compares everything, by digests of 256 buckets and then record by record.
+ * Each node is asked for its events that are missing from the other's clock, and the two responses are merged by path.
+ * The cost is therefore proportional to the difference. If the clocks are equal but the contents are not, one node has
+ * lost events, and clocks cannot show which. `--deep` then compares all contents, first by the digests of 256 buckets
+ * and then record by record.
  */
 import type { BucketDigests, ClockAnswer, Differences, RecordDigest, RecordDigests } from '../../src/client/index.ts';
 import { EXIT } from '../failure.ts';
@@ -14,12 +15,12 @@ import { type Source, sourceOf, type NodeOptions } from '../source.ts';
 
 export interface DiffOptions extends Omit<NodeOptions, 'url' | 'dir'> {
   readonly deep?: boolean;
-  /** Records of each side. */
+  /** The maximum number of records per node. */
   readonly limit?: number;
   readonly all?: boolean;
 }
 
-/** Reading a store of many millions takes its time. */
+/** Reading a store with millions of records takes a long time. */
 const DEEP_WAIT_MS = 60 * 60_000;
 const LIMIT_DEFAULT = 1_000;
 
@@ -49,11 +50,11 @@ export async function diff(
     : await compareByClocks(first, second, isJson, options);
 }
 
-/** A URL, or a directory: that is a path which says so. */
+/** `place` is a directory if it starts with `/`, `./` or `../`, and a URL otherwise. */
 const sourceAt = (place: string, options: DiffOptions): Promise<Source> =>
   sourceOf(/^\.{0,2}[/\\]/.test(place) ? { ...options, url: '', dir: place } : { ...options, url: place });
 
-/** By the names of the nodes, and where those are the same, by ids. */
+/** Labels each side with its node name, plus an id prefix if the names are the same. */
 async function namedSides(first: Source, second: Source): Promise<[Side, Side]> {
   const [a, b] = await Promise.all([first.client.status(), second.client.status()]);
   const names =
@@ -122,8 +123,8 @@ function rowsOf(name: string, side: Differing | null): string[][] {
 const clockOf = ({ source }: Side): Promise<ClockAnswer> => source.ask<ClockAnswer>('GET', '/v1/clock', { limit: 1 });
 
 /**
- * What fingerprints say where clocks are equal; unknown: they are not, or something is under way. A leaf that holds some
- * prefixes has seen all events and holds those of its own: that is no loss.
+ * The result of comparing fingerprints. It is `unknown` if the clocks differ or replication is in progress. It is `a
+ * part` if they differ and one node is a leaf, which can have seen all events but store only its own prefixes.
  */
 type Contents = 'equal' | 'lost' | 'a part' | 'unknown';
 
@@ -135,12 +136,12 @@ async function contentsOf(first: Side, second: Side): Promise<Contents> {
 }
 
 const CONTENTS: Readonly<Record<Contents, string>> = {
-  equal: 'are equal',
+  equal: 'are equal.',
   unknown:
-    'differ in no event, and what they hold was not compared: they are written to, or something is on its way between them. Try again, or compare all with --deep',
+    'showed no differing events, but their contents were not compared because writes or replication are in progress. Try again, or use --deep.',
   'a part':
-    'have seen the same, and hold different things, as where a leaf holds only some prefixes. --deep lists the records',
-  lost: 'have seen the same, and hold different things: events were lost on one of them. --deep finds the records',
+    'have seen the same events but store different data, which is expected if a leaf holds only some prefixes. Use --deep to list the records.',
+  lost: 'have seen the same events but store different data, so one of them has lost events. Use --deep to find the records.',
 };
 
 function summarize(
@@ -156,12 +157,14 @@ function summarize(
     return contents === 'lost' ? EXIT.failed : contents === 'unknown' ? EXIT.undecided : EXIT.ok;
   }
   const lacks = [
-    totals.first > 0 ? `${second.name} lacks ${events(totals.first)} of ${first.name}` : '',
-    totals.second > 0 ? `${first.name} lacks ${events(totals.second)} of ${second.name}` : '',
+    totals.first > 0 ? `${second.name} lacks ${events(totals.first)} that ${first.name} has` : '',
+    totals.second > 0 ? `${first.name} lacks ${events(totals.second)} that ${second.name} has` : '',
   ].filter((text) => text !== '');
-  note(`${lacks.join('; ')}; ${recordCount} ${recordCount === 1 ? 'record differs' : 'records differ'}`);
+  note(`${lacks.join('; ')}; ${recordCount} ${recordCount === 1 ? 'record differs.' : 'records differ.'}`);
   if (totals.mayMiss)
-    note('one of them was away for long: deletes it has not seen may be forgotten. --deep compares all');
+    note(
+      'One node was offline so long that the other may have pruned deletes it has not seen. Use --deep to compare everything.',
+    );
   return recordCount > 0 || totals.mayMiss ? EXIT.failed : EXIT.ok;
 }
 
@@ -174,7 +177,7 @@ async function compareDeeply(first: Side, second: Side, isJson: boolean): Promis
     ),
   )) as [BucketDigests, BucketDigests];
   if (new Set([a.before, a.after, b.before, b.after]).size > 1)
-    note('their clocks are not equal, or they are written to: what is on its way shows as a difference');
+    note('The clocks differ or writes are in progress, so writes that have not replicated yet appear as differences.');
   const buckets = a.buckets.flatMap((digest, i) => (digest === b.buckets[i] ? [] : [i]));
   let count = 0;
   if (buckets.length > 0) {
@@ -194,8 +197,8 @@ async function compareDeeply(first: Side, second: Side, isJson: boolean): Promis
   }
   note(
     count === 0
-      ? `${first.name} and ${second.name} hold the same`
-      : `${count} ${count === 1 ? 'record differs' : 'records differ'}`,
+      ? `${first.name} and ${second.name} have the same contents.`
+      : `${count} ${count === 1 ? 'record differs.' : 'records differ.'}`,
   );
   return count > 0 ? EXIT.failed : EXIT.ok;
 }
@@ -215,7 +218,7 @@ const digestsOf = (
     { all: true },
   );
 
-/** Two listings in path order, as one: pairs that differ. */
+/** Merges two listings that are sorted by path, and yields the pairs that differ. */
 async function* merged(
   first: AsyncGenerator<RecordDigest>,
   second: AsyncGenerator<RecordDigest>,

@@ -1,10 +1,10 @@
 /**
- * `hearsay doctor`: looks for what is wrong before somebody has to wonder: this machine, the data directory, the port, the
- * network, and the node with its members where it runs. Each finding says what to do.
+ * `hearsay doctor`: checks this machine, the data directory, the port and the network, and also the node and its
+ * members if a node is running. Each problem comes with a suggested fix.
  *
- * Findings are `good`, `bad` (something does not work, or will not), `warning` (it works, and somebody should know) or `skipped`
- * (could not be looked at, and why). Exit code 1 when one is bad. Nothing is changed: the one file it writes it takes away.
- * Multicast is sent only if the node uses LAN discovery, or with `--lan`.
+ * A finding is `good`, `bad` (something does not or will not work), `warning` (it works but needs attention) or
+ * `skipped` (the check could not run). The exit code is 1 if any finding is bad. The command changes nothing: it writes
+ * one temporary file and removes it. It sends multicast only if the node uses LAN discovery, or with `--lan`.
  */
 import type { NodeOptions } from '../source.ts';
 import { randomBytes } from 'node:crypto';
@@ -18,7 +18,7 @@ import { HearsayError, loadKey, nearby } from '../../src/index.ts';
 import { connect } from '../client.ts';
 import { keyFileOf } from '../credentials.ts';
 import { EXIT, type Failure, failureOf } from '../failure.ts';
-import { bytesText } from '../format.ts';
+import { bytesText, secondsText } from '../format.ts';
 import { oneLine, paint, print, printJson } from '../output.ts';
 import { isLoopbackHost } from '../platform.ts';
 import { clockTroubleOf, problemsOf, SKEW_MS } from './status.ts';
@@ -35,7 +35,7 @@ export interface Finding {
   readonly check: string;
   readonly state: State;
   readonly text: string;
-  /** What to do about it; null: nothing. */
+  /** The suggested fix, or null if there is nothing to do. */
   readonly todo: string | null;
 }
 
@@ -49,11 +49,11 @@ const skipped = (text: string): Found => ({ state: 'skipped', text, todo: null }
 export async function doctor({ json, dir, lan, ...options }: DoctorOptions, version: string): Promise<void> {
   const { status, refusal } = await statusOf(options);
   const isHere = isLoopbackHost(connect(options).url.hostname);
-  // A node that runs here says itself where its data is.
+  // A local node reports its own data directory.
   const home = (isHere ? status?.storage.dir : null) ?? resolve(dir);
   const isLanWanted = lan === true || (status !== null && status.peers.discovery !== null);
   const noLan = skipped(
-    `${status === null ? 'no node is known to use' : 'the node does not use'} LAN discovery: --lan tests it anyway`,
+    `${status === null ? 'No node is known to use' : 'The node does not use'} LAN discovery. Add --lan to test it anyway.`,
   );
   const checks: readonly (readonly [name: string, check: () => Promise<readonly Found[]> | readonly Found[]])[] = [
     ['versions', () => checkVersions(version)],
@@ -87,10 +87,10 @@ function linesOf({ check, state, text, todo }: Finding): string[] {
   return todo === null ? [line] : [line, `${' '.repeat(16)}${todo}`];
 }
 
-/** A node that takes longer is in trouble. */
+/** A node that takes longer to respond is treated as absent. */
 const ANSWER_MS = 5_000;
 
-/** Both null: no node answers there. `refusal`: why it, or what is there instead, does not tell. */
+/** Both fields are null if nothing responds. `refusal` is set if something responds but does not return a status. */
 async function statusOf(options: NodeOptions): Promise<{ status: Status | null; refusal: Failure | null }> {
   const impatience = AbortSignal.timeout(ANSWER_MS);
   try {
@@ -110,31 +110,31 @@ export function checkVersions(version: string, node = process.versions.node): Fo
   const [major = 0, minor = 0] = node.split('.').map(Number);
   const text = `hearsay ${version} on Node ${node}, ${process.platform} ${process.arch}`;
   const isEnough = major > NODE_LEAST[0] || (major === NODE_LEAST[0] && minor >= NODE_LEAST[1]);
-  return [isEnough ? good(text) : bad(text, `hearsay needs Node ${NODE_LEAST.join('.')} or later: install that.`)];
+  return [isEnough ? good(text) : bad(text, `Install Node ${NODE_LEAST.join('.')} or later.`)];
 }
 
-/** What is loaded only when it is needed, so that it would fail only then. */
+/** Checks the packages that are loaded on demand, which would otherwise fail only when first used. */
 async function checkPackages(): Promise<Found[]> {
   const found: Found[] = [];
   try {
     await import('lmdb');
-    found.push(good('lmdb can be loaded'));
+    found.push(good('lmdb can be loaded.'));
   } catch (error) {
     const why = oneLine((error as Error).message.split('\n', 1)[0] ?? '');
-    found.push(bad(`lmdb cannot be loaded: ${why}`, 'Install it anew on this machine: npm rebuild lmdb'));
+    found.push(bad(`lmdb cannot be loaded: ${why}`, 'Rebuild it on this machine: npm rebuild lmdb'));
   }
   for (const [name, purpose] of OPTIONAL) {
     const isThere = isInstalled(name);
     found.push(
       isThere
-        ? good(`${name} is there: ${purpose}`)
-        : skipped(`without ${name}, which is not installed, no ${purpose}`),
+        ? good(`${name} is installed (needed for ${purpose}).`)
+        : skipped(`${name} is not installed (needed for ${purpose}).`),
     );
   }
   return found;
 }
 
-/** Found, not loaded: loading some takes a second. */
+/** Resolves the package without loading it, because loading can take a second. */
 function isInstalled(name: string): boolean {
   try {
     return import.meta.resolve(name) !== '';
@@ -145,22 +145,25 @@ function isInstalled(name: string): boolean {
 
 const OPTIONAL = [
   ['prom-client', 'metrics'],
-  ['hyperswarm', 'peers behind NAT (--swarm)'],
+  ['hyperswarm', 'finding peers behind NAT with --swarm'],
 ] as const;
 
-/** Each connection is a file; a node may have 10,000, and a store a few dozen. */
+/** Each connection uses a file descriptor. A node may have 10,000 connections, and the store needs a few dozen more. */
 const OPEN_FILES_LEAST = 4_096;
 
 function checkOpenFiles(): Found {
   const limit = openFilesLimit();
-  if (limit === null) return skipped('this system does not tell how many files a process may have open');
-  const text = `a process may have ${limit === Number.POSITIVE_INFINITY ? 'any number of' : limit} files open`;
+  if (limit === null) return skipped('This system does not report the limit on open files.');
+  const text = `A process may open ${limit === Number.POSITIVE_INFINITY ? 'any number of' : limit} files.`;
   if (limit >= OPEN_FILES_LEAST) return good(text);
-  return warning(text, 'Each connection is one: ulimit -n 65536, or LimitNOFILE= of the systemd unit.');
+  return warning(
+    text,
+    'Each connection uses one. Raise the limit with ulimit -n 65536, or with LimitNOFILE= in the systemd unit.',
+  );
 }
 
 function openFilesLimit(): number | null {
-  // Not the addresses of the other ends, whose names would be looked up.
+  // Exclude sockets from the report, because it would look up their host names.
   const { report } = process as { report?: NodeJS.ProcessReport & { excludeNetwork?: boolean } };
   if (report === undefined) return null;
   report.excludeNetwork = true;
@@ -172,23 +175,25 @@ function openFilesLimit(): number | null {
 
 // ---------------------------------------------------------------- the directory
 
-/** A store that has no room fails, and goes on only when there is some. */
+/** A store fails when its disk is full and cannot resume until space is freed. */
 const FREE_BYTES_LEAST = 1_000_000_000;
 
 function checkDirectory(dir: string): Found[] {
   if (!existsSync(dir)) {
-    return [skipped(`${dir} is not there: a node that is started makes it (--dir looks at another one)`)];
+    return [
+      skipped(`${dir} does not exist. A node creates it at its first start. Use --dir to check another directory.`),
+    ];
   }
   const found: Found[] = [];
   const probe = join(dir, `doctor-${randomBytes(4).toString('hex')}.tmp`);
   try {
     writeFileSync(probe, 'hearsay doctor');
-    found.push(good(`${dir} can be written`));
+    found.push(good(`${dir} is writable.`));
   } catch (error) {
     found.push(
       bad(
-        `${dir} cannot be written: ${(error as Error).message}`,
-        'Give it to the user that runs the node, or choose another one with --dir.',
+        `${dir} is not writable (${(error as Error).message}).`,
+        'Give write access to the user that runs the node, or choose another directory with --dir.',
       ),
     );
   } finally {
@@ -196,8 +201,10 @@ function checkDirectory(dir: string): Found[] {
   }
   const { bavail, bsize, blocks } = statfsSync(dir);
   const free = bavail * bsize;
-  const text = `${bytesText(free)} of ${bytesText(blocks * bsize)} are free on its disk`;
-  found.push(free >= FREE_BYTES_LEAST ? good(text) : bad(text, 'Make room: a store on a full disk takes no writes.'));
+  const text = `The disk has ${bytesText(free)} free of ${bytesText(blocks * bsize)}.`;
+  found.push(
+    free >= FREE_BYTES_LEAST ? good(text) : bad(text, 'Free some space. A store on a full disk rejects writes.'),
+  );
   return found;
 }
 
@@ -207,27 +214,27 @@ function checkKeys(dir: string): Found[] {
   if (existsSync(file)) {
     try {
       loadKey({ file });
-      found.push(good(`${file} holds a key, and nobody else may read it`));
+      found.push(good(`${file} holds a valid key that other users cannot read.`));
     } catch (error) {
       const isExposed = error instanceof HearsayError && error.code === 'KeyFileExposed';
       const todo = isExposed
         ? `chmod 600 ${file}`
-        : 'Put the key of the cluster there again: hearsay invite, elsewhere, shows it.';
+        : 'Restore the cluster key to this file. "hearsay invite" on another node prints it.';
       found.push(bad((error as Error).message, todo));
     }
   }
   for (const name of ['HEARSAY_KEY', 'HEARSAY_TOKEN']) {
     if ((process.env[name] ?? '') === '') continue;
-    const todo = 'It is needed at the first start only; a file (--key-file, --token-file) is seen by fewer.';
-    found.push(warning(`${name} is set here: every program that is started from here can read it`, todo));
+    const todo = 'A key is needed only at the first start. A file (--key-file, --token-file) is safer than a variable.';
+    found.push(warning(`${name} is set, so every program started from this shell can read it.`, todo));
   }
-  return found.length === 0 ? [skipped('no key here: without one a node listens to its own machine only')] : found;
+  return found.length === 0 ? [skipped('No cluster key found. Without one, a node listens only on loopback.')] : found;
 }
 
 // ---------------------------------------------------------------- the node
 
 const refusalFinding = ({ code, message, hint }: Failure): Found =>
-  bad(`${message} [${code}]`, hint ?? 'docs/reference/ERRORS.md says what the code means.');
+  bad(`${message} [${code}]`, hint ?? 'See docs/reference/ERRORS.md for this error code.');
 
 async function checkNode(status: Status | null, url: string): Promise<Found[]> {
   if (status === null) return [await checkPort(url)];
@@ -236,29 +243,32 @@ async function checkNode(status: Status | null, url: string): Promise<Found[]> {
     const [what = '', ...todo] = text.split(/(?<=\.) (?=[A-Z])/);
     return bad(what, todo.length === 0 ? 'See: hearsay status' : todo.join(' '));
   });
-  const where = listening === null ? 'does not listen' : `listens at ${listening.host}, port ${listening.port}`;
-  const found = [good(`${oneLine(name)} (${node.slice(0, 8)}) runs, ${role}, ${sync}; ${where}`), ...problems];
+  const where = listening === null ? 'does not listen' : `listens on ${listening.host}, port ${listening.port}`;
+  const found = [
+    good(`${oneLine(name)} (${node.slice(0, 8)}) runs as a ${role} and ${where}. Sync: ${sync}.`),
+    ...problems,
+  ];
   const others = status.members.filter(({ isSelf, isCurrent }) => isCurrent && !isSelf);
   if (others.length > 0 && listening !== null && isLoopbackHost(listening.host)) {
     const isReachedFromAfar = others.some(({ addresses }) =>
       addresses.some((each) => !isLoopbackHost(new URL(each).hostname)),
     );
     if (isReachedFromAfar) {
-      const text = 'it listens to its own machine only, and has members on others: they cannot connect to it';
+      const text = 'The node listens only on loopback, so members on other machines cannot connect to it.';
       found.push(warning(text, 'Start it with --lan, or with --host 0.0.0.0.'));
     }
   }
   return found;
 }
 
-/** Nobody answers: may a node be started at that port? */
+/** No node responds, so check whether one could listen on that port. */
 function checkPort(url: string): Promise<Found> {
   const { hostname, port } = connect({ url }).url;
   if (!isLoopbackHost(hostname)) {
     return Promise.resolve(
       bad(
-        `no node answers at ${url}`,
-        'Is it running, and does it listen there? hearsay doctor, on its machine, says more.',
+        `No node responds at ${url}.`,
+        'Check that it is running and listens on that address. Run "hearsay doctor" on its machine for details.',
       ),
     );
   }
@@ -267,19 +277,19 @@ function checkPort(url: string): Promise<Found> {
     server.once('error', (error: NodeJS.ErrnoException) => {
       const isTaken = error.code === 'EADDRINUSE';
       const text = isTaken
-        ? `port ${port} is taken, by something that is no node (or speaks https)`
-        : `port ${port} cannot be listened on: ${error.message}`;
-      settle(bad(text, 'Start a node on another one with --port, or any free one with --port 0.'));
+        ? `Port ${port} is in use by another program, or by a node that uses https.`
+        : `Cannot listen on port ${port} (${error.message}).`;
+      settle(bad(text, 'Choose another port with --port, or any free one with --port 0.'));
     });
     server.listen({ host: '127.0.0.1', port: Number(port) }, () => {
-      server.close(() => settle(skipped(`no node runs at ${url}; port ${port} is free for one: hearsay start`)));
+      server.close(() => settle(skipped(`No node is running at ${url}. Port ${port} is free for "hearsay start".`)));
     });
   });
 }
 
-const USE_NTP = 'Let all machines ask a time server: timedatectl set-ntp true, or the like.';
+const USE_NTP = 'Synchronise all machines with a time server, for example: timedatectl set-ntp true';
 
-/** Trouble that may be over already is a warning. */
+/** A problem that may already be over is only a warning. */
 function checkOwnClock(status: Status | null): Found[] {
   if (status === null) return [];
   const finding = status.clockTrouble?.kind === 'unset' ? bad : warning;
@@ -287,22 +297,22 @@ function checkOwnClock(status: Status | null): Found[] {
 }
 
 function checkClocks(status: Status | null): Found[] {
-  if (status === null) return [skipped('of other nodes nothing is known while none runs here')];
+  if (status === null) return [skipped('No node is running, so wall clocks cannot be compared.')];
   const skews = status.links.flatMap(({ name, clockSkewMs }) => (clockSkewMs === null ? [] : [{ name, clockSkewMs }]));
-  if (skews.length === 0) return [skipped('no other node is connected to compare clocks with')];
-  // Those that are far off are among the problems of the node.
+  if (skews.length === 0) return [skipped('No peer is connected, so wall clocks cannot be compared.')];
+  // The `node` check names each peer whose wall clock is far off.
   const most = Math.max(...skews.map(({ clockSkewMs }) => Math.abs(clockSkewMs)));
   if (most < SKEW_MS)
     return [
       good(
-        `${skews.length === 1 ? 'the clock of 1 connected node is' : `the clocks of ${skews.length} connected nodes are`} within ${Math.ceil(most)} ms of this one`,
+        `${skews.length === 1 ? 'The wall clock of 1 connected node is' : `The wall clocks of ${skews.length} connected nodes are`} within ${Math.ceil(most)} ms of this node's.`,
       ),
     ];
-  const text = `clocks are up to ${(most / 1_000).toFixed(1)} s apart: of concurrent writes the wrong one may win`;
+  const text = `Wall clocks are up to ${secondsText(most / 1_000)} apart, so the wrong concurrent write may win.`;
   return [bad(text, USE_NTP)];
 }
 
-/** For a member to answer at one of its addresses. */
+/** How long to wait for a connection to one of a member's addresses. */
 const CONNECT_MS = 2_000;
 
 async function checkMembers(status: Status | null): Promise<Found[]> {
@@ -311,21 +321,25 @@ async function checkMembers(status: Status | null): Promise<Found[]> {
   const newer = status.counts['ignored: unknown type of message'] ?? 0;
   const found: Found[] = [];
   if (newer > 0) {
-    const text = `a peer speaks of things that this build does not know (${newer} messages): it is newer`;
-    found.push(warning(text, 'Upgrade this node, one node at a time.'));
+    const text = `A peer runs a newer version: it sent ${newer} messages of types that this node does not know.`;
+    found.push(warning(text, 'Upgrade this node. Upgrade a cluster one node at a time.'));
   }
   const reached = await Promise.all(
     others.map(async ({ name, addresses }) => {
-      if (addresses.length === 0) return skipped(`${oneLine(name)} takes no connections: it connects to others`);
+      if (addresses.length === 0)
+        return skipped(`${oneLine(name)} advertises no address and only makes outgoing connections.`);
       const open = await Promise.all(addresses.map(canConnect));
       const at = addresses[open.indexOf(true)];
-      if (at !== undefined) return good(`${oneLine(name)} takes connections at ${oneLine(at)}`);
-      const text = `${oneLine(name)} takes no connection from here at ${addresses.map(oneLine).join(', ')}`;
-      return warning(text, 'Is it running? Does a firewall stand between? Nodes can also connect the other way round.');
+      if (at !== undefined) return good(`${oneLine(name)} accepts connections at ${oneLine(at)}.`);
+      const text = `${oneLine(name)} is not reachable from here at ${addresses.map(oneLine).join(', ')}.`;
+      return warning(
+        text,
+        'Check that it is running and that no firewall blocks it. A connection in the other direction is also enough.',
+      );
     }),
   );
   found.push(...reached);
-  return found.length === 0 ? [skipped('the node has no other members')] : found;
+  return found.length === 0 ? [skipped('The cluster has no other members.')] : found;
 }
 
 function canConnect(address: string): Promise<boolean> {
@@ -348,26 +362,25 @@ function canConnect(address: string): Promise<boolean> {
 
 const MDNS_GROUP = '224.0.0.251';
 const MDNS_PORT = 5353;
-/** Multicast on one machine takes no time; this is patience with a busy one. */
+/** Local multicast is immediate. This timeout allows for a busy machine. */
 const HEAR_MS = 1_500;
 
-/** Sends a question to the group of multicast DNS from each address of this machine, and listens whether it comes. */
+/** Sends a query to the mDNS group from each address of this machine, and checks that it is received. */
 async function checkMulticast(): Promise<Found[]> {
   const addresses = Object.values(networkInterfaces())
     .flatMap((each) => each ?? [])
     .filter(({ internal, family }) => !internal && family === 'IPv4')
     .map(({ address }) => address);
-  if (addresses.length === 0) return [skipped('this machine is on no network')];
+  if (addresses.length === 0) return [skipped('This machine has no IPv4 network address.')];
   return Promise.all(addresses.map(async (address) => heardFinding(address, await isHeard(address))));
 }
 
 function heardFinding(address: string, heard: boolean | Error): Found {
-  if (heard === true)
-    return good(`what is sent to the network from ${address} is heard (multicast, UDP port ${MDNS_PORT})`);
-  const why = heard === false ? 'nothing is heard' : heard.message;
+  if (heard === true) return good(`Multicast from ${address} works (UDP port ${MDNS_PORT}).`);
+  const why = heard === false ? 'the test packet was not received' : heard.message;
   return warning(
-    `what is sent to the network from ${address} is not heard: ${why}`,
-    `Nodes do not find each other there: allow UDP port ${MDNS_PORT} and multicast in the firewall, or name nodes with --join.`,
+    `Multicast from ${address} does not work (${why}).`,
+    `Nodes cannot discover each other on that network. Allow multicast and UDP port ${MDNS_PORT} in the firewall, or use --join.`,
   );
 }
 
@@ -405,7 +418,7 @@ function isHeard(address: string): Promise<boolean | Error> {
   });
 }
 
-/** One question of DNS, for the record TXT of a name that nobody has. */
+/** Encodes a DNS query for the TXT record of `name`, which is random and does not exist. */
 function questionOf(name: string): Buffer {
   const header = Buffer.alloc(12);
   header.writeUInt16BE(1, 4);
@@ -417,11 +430,16 @@ async function checkLan(status: Status | null): Promise<Found[]> {
   const discovery = status?.peers.discovery ?? null;
   if (discovery !== null) {
     const ours = discovery.sightings.filter(({ isOurs }) => isOurs).length;
-    const text = `the node hears ${ours} of its cluster on the LAN, ${discovery.sightings.length - ours} of others`;
-    return [discovery.warning === null ? good(text) : warning(oneLine(discovery.warning), 'Name nodes with --join.')];
+    const text = `LAN discovery found ${ours} nodes of this cluster and ${discovery.sightings.length - ours} of other clusters.`;
+    return [
+      discovery.warning === null
+        ? good(text)
+        : warning(oneLine(discovery.warning), 'List the nodes with --join instead.'),
+    ];
   }
   const { nodes, warning: why } = await nearby();
-  if (why !== null) return [warning(`nodes on the LAN may not be heard: ${oneLine(why)}`, 'Name nodes with --join.')];
+  if (why !== null)
+    return [warning(`LAN discovery may miss nodes: ${oneLine(why)}`, 'List the nodes with --join instead.')];
   const names = nodes.map(({ name }) => oneLine(name)).slice(0, 5);
-  return [good(nodes.length === 0 ? 'no node announces itself on the LAN' : `on the LAN: ${names.join(', ')}`)];
+  return [good(nodes.length === 0 ? 'No nodes found on the LAN.' : `Nodes on the LAN: ${names.join(', ')}`)];
 }

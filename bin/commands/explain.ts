@@ -1,4 +1,4 @@
-/** `hearsay explain KEY`: why does it have this value? And `get --all-versions`, which is the short form of the same answer. */
+/** `hearsay explain KEY`: shows why a key has its value. Also implements its short form, `get --all-versions`. */
 import { type Explanation, keySegment } from '../../src/client/index.ts';
 import { jsonText } from '../controls.ts';
 import { EXIT, Failure } from '../failure.ts';
@@ -38,8 +38,8 @@ export async function explain(key: string, { json, ...options }: ExplainOptions)
     count++;
   }
   if (count > 0) return;
-  const before = journal === null ? '' : ', not even what there was before';
-  tellNothing(`nothing is known of ${jsonText(key)} here${before}`, json);
+  const before = journal === null ? '' : ', and no earlier value in its journal';
+  tellNothing(`This node has no record of ${jsonText(key)}${before}.`, json);
 }
 
 const recordsOf = (
@@ -79,10 +79,13 @@ function* lines(record: Explained, names: ReadonlyMap<string, string>, isFurther
     yield `  ${head.filter((part) => part !== '').join('  ')}`;
     yield `      ${oneLine(dot.why)}`;
     for (const { name, node, actor, added, subtracted } of dot.seen ?? [])
-      yield dim(`      of ${writerText({ name, node, actor })}: ${added} added, ${subtracted} subtracted`);
+      yield dim(`      from ${writerText({ name, node, actor })}: ${added} added, ${subtracted} subtracted`);
   }
-  if (expiresMs !== undefined) yield dim(`  its time to live ends ${timeText(expiresMs)}`);
-  if (residue > 0) yield dim(`  ${residue} more events are covered for this record, until a round completes`);
+  if (expiresMs !== undefined) yield dim(`  expires ${timeText(expiresMs)}`);
+  if (residue > 0)
+    yield dim(
+      `  ${residue} more events are in this record's causal context until the next anti-entropy round completes`,
+    );
   if (replaced.length > 0) yield dim('  before:');
   for (const was of replaced) {
     const by = was.replacedBy === null ? '' : ` by ${oneLine(was.replacedByName ?? dotText(was.replacedBy))}`;
@@ -98,7 +101,7 @@ const isOfFlag = (type: string): boolean => type === 'flag' || type === 'flag-di
 function readsText(type: string, isPresent: boolean, value: unknown): string {
   if (isOfSet(type)) return paint(isPresent ? 'is in the set' : 'is not in the set', 'bold');
   if (isOfFlag(type)) return `is ${paint(isPresent ? 'on' : 'off', 'bold')}`;
-  return isPresent ? `reads ${paint(valueText({ value }), 'bold')}` : paint('is not there', 'bold');
+  return isPresent ? `is ${paint(valueText({ value }), 'bold')}` : paint('has no value', 'bold');
 }
 
 function saysText(type: string, dot: Pick<Dot, 'kind' | 'value' | 'valueBytes' | 'added'>): string {
@@ -110,21 +113,21 @@ function saysText(type: string, dot: Pick<Dot, 'kind' | 'value' | 'valueBytes' |
   return dot.added === undefined ? valueText(dot) : `counts ${jsonCell(dot.value)}`;
 }
 
-/** On which members it is. Where nobody can tell, nothing. */
+/** Says which members have the event. Returns an empty string if that is not known. */
 function whereText({ holders, missing, unknown }: Dot, names: ReadonlyMap<string, string>): string {
   if (holders === null || missing === null || unknown === null) return '';
   const all = holders.length + missing.length + unknown.length;
-  if (all === holders.length) return all === 1 ? '' : `on all ${all}`;
+  if (all === holders.length) return all === 1 ? '' : `on all ${all} members`;
   const who = (ids: readonly string[]): string => ids.map((id) => oneLine(names.get(id) ?? id.slice(0, 8))).join(', ');
-  const parts = [`on ${holders.length} of ${all}`];
+  const parts = [`on ${holders.length} of ${all} members`];
   if (missing.length > 0) parts.push(paint(`not on ${who(missing)}`, 'yellow'));
-  if (unknown.length > 0) parts.push(`nobody knows of ${who(unknown)}`);
+  if (unknown.length > 0) parts.push(`unknown for ${who(unknown)}`);
   return parts.join(', ');
 }
 
 // ---------------------------------------------------------------- every version of a value
 
-/** Every concurrent value of what is there, the one that is read first, with who wrote it. */
+/** Prints all concurrent values with their writers, the winner first. */
 export async function versions(key: string, { json, ...options }: ExplainOptions): Promise<void> {
   await using source = await sourceOf(options);
   let count = 0;
@@ -149,10 +152,10 @@ export async function versions(key: string, { json, ...options }: ExplainOptions
     }
   }
   if (count > 0) return;
-  tellNothing(`there is no value at ${jsonText(key)}`, json);
+  tellNothing(`There is no value at ${jsonText(key)}.`, json);
 }
 
-/** No error for people; scripts that asked for JSON get one they can read. */
+/** Reports that nothing was found: as a note, or as a `NotFound` error with `--json`. The exit code is 1. */
 function tellNothing(text: string, json: boolean | undefined): void {
   if (json) throw new Failure(EXIT.failed, 'NotFound', text);
   process.exitCode = EXIT.failed;

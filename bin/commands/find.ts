@@ -1,4 +1,4 @@
-/** `hearsay find`: records that somebody should look at: conflicts, large ones, those that expire soon. */
+/** `hearsay find`: lists records that have conflicts, are large, or expire soon. */
 import type { Found } from '../../src/client/index.ts';
 import { bytesText } from '../format.ts';
 import { note, print, printJson } from '../output.ts';
@@ -33,7 +33,7 @@ export async function find(what: string, { json, prefix, bytes, within, ...optio
   if (json) return;
   for (const line of rowsText(['WHERE', 'TYPE', 'SIZE', HEADS[what] ?? ''], rows)) await print(line);
   if (rows.length > 0) return;
-  note(`none among ${scanned.toLocaleString('en-US')} records`);
+  note(`No matches in ${scanned.toLocaleString('en-US')} records.`);
   tellOfWildcards(prefix ?? '', 'hearsay find --prefix');
 }
 

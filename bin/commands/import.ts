@@ -1,12 +1,13 @@
 /**
- * `hearsay import`: makes things be as lines of JSON say, some hundred of them in one request.
+ * `hearsay import`: writes the values in a JSON Lines file, several hundred per request.
  *
- * Text in a foreign encoding and numbers that JSON would change are faults of the whole file, of the program that wrote it. A file
- * is looked through for them before anything is written; a pipe cannot be read twice, and is looked at as it comes. A line that is
- * wrong in itself ends the import where it stands: what came before it is written, and it is said how to go on behind it.
+ * A wrong encoding, or a number that JSON would change, is a defect of the program that wrote the file. A file is
+ * scanned for both before anything is written. A pipe cannot be read twice, so it is checked during the import. Any
+ * other invalid line stops the import: the lines before it are written, and the command prints how to resume.
  *
- * An export has a header line and an end line. A header without an end line means that the file is truncated: its lines are
- * imported, and the command fails. A file without a header was not written by `hearsay export` and needs no end line.
+ * An export has a header line and an end line. A header without an end line means that the file is truncated: its lines
+ * are imported, and the command fails. A file without a header was not written by `hearsay export` and needs no end
+ * line.
  */
 import { stat } from 'node:fs/promises';
 import { parseJson } from '../../src/client/index.ts';
@@ -22,20 +23,20 @@ export interface ImportOptions extends NodeOptions {
   readonly skip?: number;
 }
 
-/** One request, and one batch at the node. */
+/** Limits for one request, which the node writes as one batch. */
 const ITEMS_A_REQUEST = 500;
 const CHARS_A_REQUEST = 512 * 1024;
 
-/** What a line says, and which line it is. */
+/** A parsed line and its line number. */
 interface Item {
   readonly at: number;
   readonly json: object;
 }
 
-/** The node has said that something in the request cannot be, or is too much at once. */
+/** HTTP statuses for a request that is invalid or too large. */
 const REFUSALS: ReadonlySet<unknown> = new Set([400, 413]);
 
-/** Of a key, in an error. */
+/** The maximum width of a key in an error message. */
 const KEY_COLUMNS = 60;
 
 interface Imported {
@@ -72,7 +73,7 @@ export async function importValues(file: string, { json, skip = 0, ...options }:
     } catch (error) {
       if (!REFUSALS.has((error as { status?: unknown }).status)) throw error;
       if (some.length === 1) throw refusalOf(some[0] as Item, error);
-      // Nothing of it was written. In halves, what comes before the line that is to blame is, and the line is found.
+      // The node wrote nothing. Bisect to import the preceding lines and find the rejected one.
       const half = some.length >> 1;
       await send(some.slice(0, half));
       await send(some.slice(half));
@@ -85,13 +86,12 @@ export async function importValues(file: string, { json, skip = 0, ...options }:
   };
   const tellDone = (): void => {
     progress.end();
-    // Saying what was done so far, for the way on is as long as what is left.
-    if (doneCount > 0)
-      note(`the first ${count(doneCount)} lines are imported; to go on behind them: --skip ${doneCount}`);
+    // Report progress, so that the user can resume instead of starting over.
+    if (doneCount > 0) note(`The first ${count(doneCount)} lines were imported. To resume, use --skip ${doneCount}`);
   };
   const interrupt = (): void => {
     tellDone();
-    // Nobody listens any more: this time it ends the process, as whoever started it expects.
+    // The handler ran once and is gone, so this signal terminates the process as the parent expects.
     process.kill(process.pid, 'SIGINT');
   };
   process.once('SIGINT', interrupt);
@@ -105,7 +105,7 @@ export async function importValues(file: string, { json, skip = 0, ...options }:
         if (fault !== undefined) throw fault;
         const item = itemOf(line, lineCount);
         if (item instanceof Failure) {
-          // What stands before it is imported; and should nothing follow, the file was cut off here.
+          // Import the preceding lines. If no line follows, the file may have been truncated here.
           await sendAll();
           doneCount = lineCount - 1;
           fault = item;
@@ -132,13 +132,12 @@ export async function importValues(file: string, { json, skip = 0, ...options }:
   }
   progress.end();
   if (json) await printJson({ file, lines: lineCount, ...all, isWhole });
-  else
-    note(`${count(all.written)} written, ${count(all.unchanged)} were so already, ${count(all.expired)} have expired`);
+  else note(`${count(all.written)} written, ${count(all.unchanged)} unchanged, ${count(all.expired)} expired`);
   if (!isWhole && !json)
-    note('the file has no last line that says it is whole, or lacks some of its lines: it may have been cut off');
+    note('The file may be incomplete: it has no end line, or its end line counts a different number of items.');
 }
 
-/** null: a pipe, which can be read once, or a device. */
+/** Returns null for a pipe or a device, which can be read only once. */
 async function sizeOf(file: string): Promise<number | null> {
   try {
     const found = await stat(file);
@@ -148,7 +147,7 @@ async function sizeOf(file: string): Promise<number | null> {
   }
 }
 
-/** Throws what would be thrown on the way for the encoding or for a number. */
+/** Scans the file and throws if it has a wrong encoding or an inexact number. */
 async function checkLines(file: string, skip: number): Promise<void> {
   let at = 0;
   for await (const lines of readLines(file, true)) {
@@ -157,20 +156,20 @@ async function checkLines(file: string, skip: number): Promise<void> {
       try {
         parseJson(line);
       } catch (error) {
-        // What is no JSON is told in its turn.
+        // Syntax errors are reported when the import reaches their line.
         if (!(error instanceof SyntaxError)) throw atLine(at, undefined, error);
       }
     }
   }
 }
 
-/** Files that were put together of several, or were being written when the power failed, have marks and zeros between lines. */
+/** NUL and Ctrl-Z also count as blank. They appear between concatenated files and after a power failure. */
 const isBlank = (line: string): boolean => /^[\s\0\u001a]*$/.test(line);
 
-/** How V8 ends what it says of text that is no JSON; in newer versions with a line. */
+/** Matches the end of V8's JSON syntax errors. Newer versions add a line and column. */
 const STOPPED = / in JSON at position (\d+)(?: \(line \d+ column \d+\))?$/;
 
-/** Whether the line could be that of an export, were it not for its end: the parser says where it has stopped to understand. */
+/** Whether the line is a truncated JSON object, that is, whether the parser failed only at its end. */
 function isCutOff(line: string): boolean {
   const text = line.replace(/^\ufeff/, '');
   if (!/^\s*\{/.test(text)) return false;
@@ -184,16 +183,16 @@ function isCutOff(line: string): boolean {
   }
 }
 
-/** Or what is wrong with the line, where that is the line's own fault. Throws what is the whole file's. */
+/** Returns the item, or a failure if only this line is invalid. Throws for a defect of the whole file. */
 function itemOf(line: string, at: number): Item | Failure {
   const json = objectOf(line, at);
   return json instanceof Failure ? json : { at, json };
 }
 
 const cutOff = (at: number, cause: Failure): Failure =>
-  new Failure(EXIT.failed, 'InvalidItem', `the file ends in the middle of line ${at}: it was cut off`, {
+  new Failure(EXIT.failed, 'InvalidItem', `The file is truncated in the middle of line ${at}.`, {
     cause,
-    hint: 'All lines before that one are imported. Copy the file again, and import it: what is so already is left alone.',
+    hint: 'All earlier lines were imported. Copy the file again and repeat the import; values that are up to date are skipped.',
   });
 
 /** 1 for the header of an export, -1 for its end line, else 0. It never fails, so it also works on lines that are skipped. */
@@ -211,9 +210,9 @@ const truncated = (lineCount: number): Failure =>
   new Failure(
     EXIT.failed,
     'InvalidItem',
-    `the export is truncated: its end line is missing from the ${count(lineCount)} lines read`,
+    `The export is truncated: none of the ${count(lineCount)} lines read is its end line.`,
     {
-      hint: 'Those lines are imported. Copy or export the file again and import it. If you shortened it on purpose, remove its first line.',
+      hint: 'Those lines were imported. Copy or export the file again and repeat the import. If you shortened it on purpose, remove its first line.',
     },
   );
 
@@ -225,24 +224,28 @@ function objectOf(line: string, at: number): object | Failure {
     if (!(error instanceof SyntaxError)) throw atLine(at, undefined, error);
   }
   if (typeof json === 'object' && json !== null && !Array.isArray(json)) return json;
-  return noLine(at, 'it is no JSON object');
+  return noLine(at, 'is not a JSON object');
 }
 
-/** What a line is: its first one says what the file is, its last one that it is whole. */
+/** Classifies a line. The header identifies the format, and the end line shows that the file is complete. */
 function kindOf({ at, json }: Item): 'item' | 'head' | 'end' {
   if ('key' in json) return 'item';
   if ('end' in json) return 'end';
   if ('export' in json) {
     if (json.export === 1) return 'head';
-    if (typeof json.export !== 'number') throw noLine(at, 'it does not say which version of exports this is');
-    throw new Failure(EXIT.failed, 'FormatTooNew', 'a newer version of hearsay wrote this export: use that one');
+    if (typeof json.export !== 'number') throw noLine(at, 'is an export header without a valid version');
+    throw new Failure(
+      EXIT.failed,
+      'FormatTooNew',
+      'A newer version of hearsay wrote this export. Import it with that version.',
+    );
   }
-  throw noLine(at, 'it has no key');
+  throw noLine(at, 'has no "key" field');
 }
 
 const noLine = (at: number, why: string): Failure =>
-  new Failure(EXIT.failed, 'InvalidItem', `line ${at} is no line of an export: ${why}`, {
-    hint: 'Each line must be an object of its own, such as {"key":"greeting","type":"register","value":"hello"}',
+  new Failure(EXIT.failed, 'InvalidItem', `Line ${at} ${why}.`, {
+    hint: 'Expected JSON Lines as written by "hearsay export", such as {"key":"greeting","type":"register","value":"hello"}',
   });
 
 const refusalOf = ({ at, json }: Item, error: unknown): Failure => atLine(at, (json as { key?: unknown }).key, error);
@@ -250,7 +253,7 @@ const refusalOf = ({ at, json }: Item, error: unknown): Failure => atLine(at, (j
 function atLine(at: number, key: unknown, error: unknown): Failure {
   const { code, message, exitCode, hint } = failureOf(error);
   const name = key === undefined ? '' : `, key ${cutLine(jsonText(key), KEY_COLUMNS)}`;
-  return new Failure(exitCode, code, `line ${at}${name}: ${message}`, {
+  return new Failure(exitCode, code, `Line ${at}${name}: ${message}`, {
     cause: error,
     ...(hint !== undefined && { hint }),
   });

@@ -1,4 +1,4 @@
-/** The commands that take care of data: verify, backup and restore, export, compact. */
+/** The data maintenance commands: verify, backup, restore, export and compact. */
 import { createWriteStream } from 'node:fs';
 import { open, realpath, rename, rm, stat } from 'node:fs/promises';
 import { dirname } from 'node:path';
@@ -8,7 +8,7 @@ import { backupSince, compact, type Lost, restore } from '../../src/index.ts';
 import type { VerifyFinding, VerifyProgress, VerifyReport } from '../../src/client/index.ts';
 import { asciiJson, harmlessJson, jsonText } from '../controls.ts';
 import { EXIT, Failure } from '../failure.ts';
-import { bytesText } from '../format.ts';
+import { bytesText, sentence } from '../format.ts';
 import { isTerminal, note, oneLine, print, printJson, valueCell } from '../output.ts';
 import { isRecoded, ownCommand } from '../platform.ts';
 import { Progress } from '../progress.ts';
@@ -25,7 +25,7 @@ export interface VerifyOptions extends NodeOptions {
   readonly repair?: boolean;
 }
 
-/** Findings that are printed for people; --json has more. */
+/** The maximum number of findings in the text output. --json has more. */
 const FINDINGS_SHOWN = 50;
 
 export async function verify({ json, repair = false, ...options }: VerifyOptions): Promise<void> {
@@ -34,7 +34,7 @@ export async function verify({ json, repair = false, ...options }: VerifyOptions
   let report: VerifyReport | undefined;
   {
     using progress = new Progress('verify', 'records');
-    // A repair waits for the others, and says nothing meanwhile.
+    // A repair waits for other members and sends no events in the meantime.
     const events = await source.client.events('POST', '/v1/verify', { body: { repair }, waitMs: 120_000 });
     for await (const { event, data } of events) {
       if (event === 'progress') progress.show((data as unknown as VerifyProgress).records);
@@ -43,29 +43,30 @@ export async function verify({ json, repair = false, ...options }: VerifyOptions
     }
   }
   if (report === undefined)
-    throw new Failure(EXIT.failed, 'Unreachable', 'the node did not get to the end: its log says why');
+    throw new Failure(EXIT.failed, 'Unreachable', "Verification did not finish. Check the node's log.");
   if (json) {
     await printJson({ ...report, repaired: before?.findings ?? null });
   } else {
     if (before !== undefined) for (const line of findingLines(before)) await print(line);
-    if (before !== undefined) await print(`${findingsText(before)}; what members had of it was fetched again. Now:`);
+    if (before !== undefined)
+      await print(`${findingsText(before)}. Fetched the copies that other members have. After the repair:`);
     for (const line of findingLines(report)) await print(line);
     await print(summary(report));
   }
   if (report.isGood) return;
-  const corrupt = `${findingsText(report)} in ${count(report.records)} records`;
+  const corrupt = `${findingsText(report)} in ${count(report.records)} records.`;
   const { notRepaired } = report;
   throw new Failure(
     EXIT.failed,
     'Damaged',
-    notRepaired === undefined ? corrupt : `${corrupt}; not repaired: ${notRepaired}`,
+    notRepaired === undefined ? corrupt : `${corrupt} Not repaired: ${sentence(notRepaired)}`,
     {
       hint:
         'file-unreadable' in report.counts
-          ? 'Stop the node, and let "hearsay compact --salvage" make a new file of all that can be read; members then send the rest.'
+          ? 'Stop the node and run "hearsay compact --salvage" to copy all readable data to a new file. Other members then send the rest.'
           : repair
-            ? 'Connect a member that has it (hearsay status), and try again; or restore a backup.'
-            : 'Where a node runs on it, its members send again what is damaged: hearsay verify --repair',
+            ? 'Connect a member that has the data (see "hearsay status") and try again, or restore a backup.'
+            : 'With the node running, fetch the corrupt data from other members: hearsay verify --repair',
     },
   );
 }
@@ -92,8 +93,8 @@ function placeText({ key, fields = [], type, element, about, bytes, dot }: Verif
 }
 
 const summary = ({ isGood, records, dots, ghosts, bytes, fingerprint }: VerifyReport): string =>
-  `${isGood ? 'all is well' : 'damaged'}: ${count(records)} records (${bytesText(bytes)}), ${count(dots)} events, ` +
-  `${count(ghosts)} of them deletes; contents ${fingerprint}`;
+  `${isGood ? 'No problems found' : 'Corruption found'}: ${count(records)} records (${bytesText(bytes)}), ${count(dots)} events, ` +
+  `${count(ghosts)} of them tombstones; fingerprint ${fingerprint}`;
 
 // ---------------------------------------------------------------- backup and restore
 
@@ -106,8 +107,8 @@ export async function backup(file: string, { json, since, ...options }: BackupOp
   const target = file === '-' ? file : await targetOf(file);
   const body = since === undefined ? {} : { since: await backupSince(since) };
   if (since !== undefined && (await realpath(since)) === target)
-    throw new Failure(EXIT.usage, 'Usage', `${file} is the backup that this one continues, and would be lost`, {
-      hint: 'Give the new one a name of its own: a restore needs both.',
+    throw new Failure(EXIT.usage, 'Usage', `Cannot overwrite ${file}: it is the base of this incremental backup.`, {
+      hint: 'Choose another file name. A restore needs both files.',
     });
   await using source = await sourceOf(options);
   const chunks = await source.client.backup(body);
@@ -122,12 +123,12 @@ export async function backup(file: string, { json, since, ...options }: BackupOp
   if (file === '-') return await pipeline(counted, process.stdout, { end: false });
   await whole(target, async (part) => {
     await pipeline(counted, createWriteStream(part));
-    // Begins and ends as a backup does: an answer that broke off does not.
+    // Check the start and the end of the file, to detect a truncated response.
     await backupSince(part);
   });
   progress.end();
   if (json) return await printJson({ file, bytes, since: since ?? null });
-  note(`${file}: ${bytesText(bytes)}${since === undefined ? '' : `, what has changed since ${since}`}`);
+  note(`${file}: ${bytesText(bytes)}${since === undefined ? '' : `, changes since ${since}`}`);
 }
 
 async function* counting(chunks: AsyncIterable<Uint8Array>, add: (bytes: number) => void): AsyncGenerator<Uint8Array> {
@@ -137,7 +138,7 @@ async function* counting(chunks: AsyncIterable<Uint8Array>, add: (bytes: number)
   }
 }
 
-/** Writes a file under a passing name, and gives it its own once it is whole and on the disk. */
+/** Writes a file under a temporary name, and renames it once it is complete and synced to disk. */
 async function whole(file: string, write: (part: string) => Promise<void>): Promise<void> {
   const part = `${file}.part`;
   try {
@@ -156,21 +157,21 @@ async function whole(file: string, write: (part: string) => Promise<void>): Prom
   }
 }
 
-/** What is to be replaced: behind a link, what it names. A device or a pipe is never replaced by a file. */
+/** Returns the path to replace, following symbolic links. Throws if it is a directory, a device or a pipe. */
 async function targetOf(file: string): Promise<string> {
   const target = await realpath(file).catch(() => file);
   const found = await stat(target).catch(() => null);
   if (found === null || found.isFile()) return target;
-  const what = found.isDirectory() ? 'a directory' : 'no file, but a device or a pipe';
-  throw new Failure(EXIT.failed, 'OutputFailed', `${file} cannot be written: it is ${what}`, {
-    hint: 'Name a file. What goes elsewhere comes on standard output: hearsay backup -, or hearsay export without --out.',
+  const what = found.isDirectory() ? 'a directory' : 'a device or a pipe';
+  throw new Failure(EXIT.failed, 'OutputFailed', `Cannot write ${file}: it is ${what}.`, {
+    hint: 'Pass a regular file. To write to standard output, use "hearsay backup -", or "hearsay export" without --out.',
   });
 }
 
 function systemFailure(file: string, error: unknown): unknown {
   const { syscall, message } = error as NodeJS.ErrnoException;
   if (syscall === undefined) return error;
-  return new Failure(EXIT.failed, 'OutputFailed', `${file} cannot be written: ${message}`, { cause: error });
+  return new Failure(EXIT.failed, 'OutputFailed', `Cannot write ${file} (${message}).`, { cause: error });
 }
 
 export interface RestoreOptions {
@@ -191,11 +192,13 @@ export async function restoreFiles(files: readonly string[], { dir, keepId, json
   if (json) return await printJson({ dir, ...restored });
   const { of, node, createdMs, dots } = restored;
   const who =
-    keepId === true ? `${oneLine(of.name)} itself` : `a new node ${node.slice(0, 8)}, made of ${oneLine(of.name)}`;
+    keepId === true
+      ? `restored ${oneLine(of.name)} with its original id`
+      : `restored ${oneLine(of.name)} as new node ${node.slice(0, 8)}`;
   await print(`${dir}: ${who}, as of ${new Date(createdMs).toISOString()}, ${count(dots)} events`);
   const { start } = ownCommand();
   note(
-    `Start it with: ${start} --dir ${dir} --join URL, and --key-file FILE where the cluster has a key. It takes what others have before it gives; if none is left, and for good: --alone.`,
+    `Start it with: ${start} --dir ${dir} --join URL\nAdd --key-file FILE if the cluster has a key. The node catches up with another member before it sends anything. If all other members are permanently gone, add --alone.`,
   );
 }
 
@@ -212,7 +215,7 @@ export async function exportValues(prefix: string, { out, json, ...options }: Ex
   const chunks = await source.client.export(prefix);
   let lines = -1;
   let tail = '';
-  using progress = new Progress('export', 'things');
+  using progress = new Progress('export', 'items');
   const seen = Readable.from(
     (async function* () {
       const decoder = new TextDecoder();
@@ -221,12 +224,12 @@ export async function exportValues(prefix: string, { out, json, ...options }: Ex
         for (const byte of chunk) if (byte === 0x0a) lines++;
         const text = safe(decoder.decode(chunk, { stream: true }));
         tail = (tail + text).slice(-LAST_LINE_CHARS);
-        // It would stand in what is printed.
+        // A progress bar would mix with an export that is printed to the terminal.
         if (target !== undefined || !isTerminal) progress.show(lines);
         yield Buffer.from(text);
       }
       if (!/\n\{"end":\d+[^\n]*\}\n$/.test(tail))
-        throw new Failure(EXIT.failed, 'Unreachable', 'the answer broke off: what was written is not all of it');
+        throw new Failure(EXIT.failed, 'Unreachable', 'The response was truncated, so the export is incomplete.');
     })(),
   );
   if (target === undefined) await pipeline(seen, process.stdout, { end: false });
@@ -236,10 +239,10 @@ export async function exportValues(prefix: string, { out, json, ...options }: Ex
   if (lines === 1 && !json) tellOfWildcards(prefix, 'hearsay export');
   if (target === undefined) return;
   if (json) await printJson({ file: out, items: lines - 1 });
-  else note(`${out}: ${count(lines - 1)} things`);
+  else note(`${out}: ${count(lines - 1)} items`);
 }
 
-/** The last line names some keys, where the disk has damaged records. */
+/** The end line can be long, because it lists some of the keys that have corrupt records. */
 const LAST_LINE_CHARS = 64 * 1024;
 
 function tellOfMissing(tail: string): void {
@@ -250,8 +253,8 @@ function tellOfMissing(tail: string): void {
   const { damaged, keys } = last.missing;
   const more = keys.length < damaged ? ', …' : '';
   note(
-    `${count(damaged)} missing, since the disk has damaged ${damaged === 1 ? 'it' : 'them'}: ${keys.map(jsonText).join(', ')}${more}\n` +
-      '"hearsay verify" says what to do.',
+    `${count(damaged)} left out because ${damaged === 1 ? 'it is' : 'they are'} corrupt on disk: ${keys.map(jsonText).join(', ')}${more}\n` +
+      'Run "hearsay verify" for details.',
   );
   process.exitCode = EXIT.failed;
 }
@@ -269,28 +272,28 @@ export async function compactStore({ dir, salvage, json }: CompactOptions): Prom
     const { code, message } = error as { code?: unknown; message: string };
     if (code !== 'StorageLocked') throw error;
     throw new Failure(EXIT.failed, code, message, {
-      hint: 'Stop the node, compact, and start it again.',
+      hint: 'Stop the node, run compact, then start the node again.',
       cause: error,
     });
   });
   const bytesSaved = bytesBefore - bytesAfter;
   if (json) return printJson({ dir, bytesBefore, bytesAfter, bytesSaved, ...(lost !== undefined && { lost }) });
   await print(
-    `${bytesText(bytesBefore)} before, ${bytesText(bytesAfter)} now: ${bytesText(Math.max(0, bytesSaved))} saved`,
+    `${bytesText(bytesBefore)} before, ${bytesText(bytesAfter)} after: ${bytesText(Math.max(0, bytesSaved))} saved`,
   );
   if (lost !== undefined) for (const line of lostLines(lost)) await print(line);
 }
 
-/** Keys that are printed for people; --json has more. */
+/** The maximum number of keys in the text output. --json has more. */
 const KEYS_SHOWN = 20;
 
 function* lostLines({ records, isAtLeast, keys, isIdentityLost }: Lost): Generator<string> {
   const shown = keys.slice(0, KEYS_SHOWN).map(jsonText).join(', ') + (keys.length > KEYS_SHOWN ? ', …' : '');
-  if (records === 0 && !isAtLeast) yield 'No record is lost.';
+  if (records === 0 && !isAtLeast) yield 'No records were lost.';
   else {
     yield `Lost: ${isAtLeast ? 'at least ' : ''}${count(records)} ${records === 1 ? 'record' : 'records'}${keys.length === 0 ? '' : `, under ${shown}`}`;
-    yield 'Members that have them send them again once the node is started; else a backup has them.';
+    yield 'Members that have them will send them again once the node is started. Otherwise, restore them from a backup.';
   }
   if (isIdentityLost)
-    yield 'Who the node was is lost, too: it starts under a new id. Remove the old one: hearsay members remove NODE';
+    yield "The node's identity was also lost, so it will start under a new id. Remove the old id: hearsay members remove NODE";
 }

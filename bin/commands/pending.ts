@@ -1,4 +1,4 @@
-/** `hearsay pending`: what is each delete still remembered for, and for whom? */
+/** `hearsay pending`: lists the tombstones that a node still keeps, and what each one waits for. */
 import type { PendingDeletes } from '../../src/client/index.ts';
 import { isTerminal, note, oneLine, paint, print, printJson } from '../output.ts';
 import { itemsOf, type PageOptions, placeText, timeText, writerText } from '../records.ts';
@@ -19,17 +19,19 @@ export async function pending({ json, ...options }: PendingOptions): Promise<voi
   }
   if (json) return;
   const count = last?.count ?? 0;
-  if (count === 0) note('no delete is remembered: every member has them all');
+  if (count === 0) note('No tombstones are pending: every member has every delete.');
   else
-    note(`${count}${last?.isMore === true ? ' or more' : ''} ${count === 1 ? 'delete is' : 'deletes are'} remembered`);
+    note(
+      `${count}${last?.isMore === true ? ' or more' : ''} ${count === 1 ? 'tombstone is' : 'tombstones are'} pending.`,
+    );
 }
 
-/** For people what it waits for stands below, uncut; for programs a line for each thing, with all there is. */
+/** On a terminal, returns a heading with the reasons below it. In a pipe, returns one complete line per reason. */
 function lines(item: PendingDeletes['items'][number]): string[] {
   const { type, kind, timeMs, waitsFor } = item;
   const [where, by, when] = [placeText(item), writerText(item), timeText(timeMs)];
-  const whys = waitsFor === null ? ['only a node that runs knows'] : waitsFor.map(({ why }) => oneLine(why));
-  if (whys.length === 0) whys.push('nothing more: it goes within a second');
+  const whys = waitsFor === null ? ['unknown: only a running node can tell'] : waitsFor.map(({ why }) => oneLine(why));
+  if (whys.length === 0) whys.push('nothing: it will be pruned within a second');
   if (!isTerminal) return whys.map((why) => [where, type, kind, by, when, why].join('\t'));
   return [`${paint(where, 'bold')}  ${type}  ${kind} by ${by}, ${when}`, ...whys.map((why) => `    ${why}`)];
 }

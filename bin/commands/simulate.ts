@@ -1,4 +1,4 @@
-/** `hearsay simulate`: the simulator of hearsay/testing, from the command line. A failure prints what repeats it. */
+/** `hearsay simulate`: runs the simulator of hearsay/testing. A failed run prints how to reproduce it. */
 import {
   formatReport,
   parseSchedule,
@@ -25,7 +25,7 @@ const SEEDS = 2 ** 31;
 
 export async function simulate({ seed, runs, seconds, profile, schedule, json }: SimulateOptions): Promise<void> {
   if (profile !== undefined && !PROFILE_NAMES.includes(profile)) {
-    throw usageFailure(`there is no profile '${profile}'`, `Choose one of ${PROFILE_NAMES.join(', ')}.`);
+    throw usageFailure(`Unknown profile '${profile}'.`, `Choose one of ${PROFILE_NAMES.join(', ')}.`);
   }
   const report = run({
     seed: seed ?? Math.floor(Math.random() * SEEDS),
@@ -45,7 +45,7 @@ function readSchedule(file: string): ReturnType<typeof parseSchedule> {
   try {
     return parseSchedule(text);
   } catch (error) {
-    throw usageFailure(`${file} is not a schedule: ${(error as Error).message}`);
+    throw usageFailure(`${file} is not a valid schedule: ${(error as Error).message}`);
   }
 }
 

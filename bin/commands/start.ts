@@ -1,10 +1,12 @@
 /**
- * `hearsay start`: opens a store that listens, says where and how others join it, says when it is ready, and ends it well.
+ * `hearsay start`: opens a listening store, prints its address and how to join it, reports when it is ready, and shuts
+ * it down gracefully.
  *
- * The first signal finishes what is under way, commits, says goodbye to the peers and exits with 0; the second one exits
- * at once, and so does the first after `STOP_MS`: nothing is lost that was acknowledged, since that is on disk. When the
- * disk fails, the node goes on answering reads, and takes no writes before it is started again: by somebody who has made room,
- * since a supervisor that starts it at once would only take the reads away too.
+ * On the first signal, the node finishes its work in progress, commits, notifies its peers and exits with 0. It exits
+ * immediately on a second signal, or `STOP_MS` after the first. Acknowledged writes are on disk and are not lost.
+ *
+ * If the disk fails, the node keeps serving reads and rejects writes until an operator frees space and restarts it. It
+ * does not exit, because a supervisor would restart it immediately and reads would be lost too.
  */
 import { existsSync, statSync } from 'node:fs';
 import { resolve } from 'node:path';
@@ -54,13 +56,13 @@ export interface StartOptions {
 
 type Settings = StartOptions & { readonly host: string };
 
-/** How long stopping may take; supervisors kill soon after. */
+/** The time limit for a graceful stop. Supervisors kill the process soon after. */
 const STOP_MS = 9_000;
 
-/** Then it is said that nobody was met. */
+/** How long to wait before warning that no member has responded. */
 const LONELY_MS = 5_000;
 
-/** Other clusters on the network that are told of. */
+/** The maximum number of other clusters to warn about. */
 const STRANGERS_MAX = 16;
 
 export async function start(given: StartOptions, version: string): Promise<void> {
@@ -78,7 +80,7 @@ export async function start(given: StartOptions, version: string): Promise<void>
   stopOnSignal(store, logger);
   store.on('error', (error) => {
     process.stderr.write(`${paint('error:', 'red', process.stderr)} ${harmless(error.message)} [${error.code}]\n`);
-    note('Until this node is started again it answers reads, takes no writes, and syncs with nobody.');
+    note('Until it is restarted, this node serves reads but rejects writes and does not sync.');
   });
   tellOfStrangers(store, logger);
   await store.flush();
@@ -92,31 +94,34 @@ export async function start(given: StartOptions, version: string): Promise<void>
 }
 
 function settingsOf(given: StartOptions): Settings {
-  // An unset variable is not the directory here.
-  if (given.dir === '') throw usageFailure('--dir is empty', 'Name a directory, or leave it out.');
+  // An empty value usually comes from an unset shell variable and must not mean the current directory.
+  if (given.dir === '') throw usageFailure('--dir is empty.', 'Pass a directory, or omit --dir.');
   if ((given.tlsCert === undefined) !== (given.tlsKey === undefined)) {
     throw usageFailure(
-      '--tls-cert and --tls-key go together',
-      'Name the files of the certificate and of its key, PEM.',
+      '--tls-cert and --tls-key must be used together.',
+      'Pass the PEM files of both the certificate and its private key.',
     );
   }
-  if (given.qr === true && given.serve === undefined) throw usageFailure('--qr goes with --serve');
-  if (given.lanPort !== undefined && given.lan !== true) throw usageFailure('--lan-port goes with --lan');
-  // Before a cluster is founded for it.
+  if (given.qr === true && given.serve === undefined) throw usageFailure('--qr requires --serve.');
+  if (given.lanPort !== undefined && given.lan !== true) throw usageFailure('--lan-port requires --lan.');
+  // Check this early, before a cluster is created for the app.
   if (given.serve !== undefined && !isFolder(given.serve)) {
-    throw usageFailure(`there is no directory ${oneLine(given.serve)} to serve`, 'Name the one with the index.html.');
+    throw usageFailure(
+      `Cannot serve ${oneLine(given.serve)}: no such directory.`,
+      'Pass the directory that contains index.html.',
+    );
   }
-  // In full, for whoever reads it elsewhere: in `hearsay status`, in a log.
+  // Use an absolute path, because `hearsay status` and logs show it outside the working directory.
   return { ...given, dir: resolve(given.dir), host: given.host ?? (isForOthers(given) ? '0.0.0.0' : '127.0.0.1') };
 }
 
-/** An app is for the phones around; a leaf has no key to let them in by. */
+/** A web app is meant for other devices on the LAN, but a leaf has no key to authenticate them with. */
 const isForOthers = ({ lan, serve, role }: StartOptions): boolean =>
   lan === true || (serve !== undefined && role === 'member');
 
 const isFolder = (path: string): boolean => existsSync(path) && statSync(path).isDirectory();
 
-/** Which of the options needs a cluster key. */
+/** Returns the option that requires a cluster key, if any. */
 function keyNeed({ lan, swarm, host, cors, serve }: Settings): string | undefined {
   if (lan === true) return '--lan';
   if (serve !== undefined && !isLoopbackHost(host)) return '--serve';
@@ -150,10 +155,10 @@ function storeOptions(options: Settings, { key, token, isFounding }: Credentials
   };
 }
 
-/** `192.168.1.7:7717` will do as well. */
+/** Also accepts an address without a scheme, such as `192.168.1.7:7717`. */
 const peerUrl = (text: string): string => (/^[a-z]+:\/\//i.test(text) ? text : parseNodeUrl(text).href);
 
-// ---------------------------------------------------------------- the end
+// ---------------------------------------------------------------- shutdown
 
 function stopOnSignal(store: Store, logger: Logger): void {
   let isStopping = false;
@@ -161,20 +166,20 @@ function stopOnSignal(store: Store, logger: Logger): void {
     process.on(signal, () => {
       if (isStopping) process.exit(EXIT.failed);
       isStopping = true;
-      logger.info({ signal }, 'stopping: finishing what is under way; once more to stop at once');
+      logger.info({ signal }, 'stopping gracefully; signal again to exit immediately');
       stop(store, logger);
     });
   }
   store.on('left', () => {
     isStopping = true;
-    logger.info({}, 'this node has left its cluster');
+    logger.info({}, 'left the cluster');
     stop(store, logger);
   });
 }
 
 function stop(store: Store, logger: Logger): void {
   setTimeout(() => {
-    logger.error({}, `not stopped after ${STOP_MS / 1_000} s: ending at once; what was acknowledged is on disk`);
+    logger.error({}, `still not stopped after ${STOP_MS / 1_000} s; exiting now, acknowledged writes are on disk`);
     process.exit(EXIT.failed);
   }, STOP_MS).unref();
   store.close().then(
@@ -183,15 +188,15 @@ function stop(store: Store, logger: Logger): void {
       process.exit(EXIT.ok);
     },
     (error: unknown) => {
-      logger.error({ error }, 'stopped, and the last writes could not be kept');
+      logger.error({ error }, 'stopped, but failed to save the last writes');
       process.exit(EXIT.failed);
     },
   );
 }
 
-// ---------------------------------------------------------------- what it says
+// ---------------------------------------------------------------- output
 
-/** Two clusters on one network are more often a mistake than not. Each is told of once. */
+/** Warns once about each other cluster on the network, because a second cluster is usually a mistake. */
 function tellOfStrangers(store: Store, logger: Logger): void {
   const told = new Set<string>();
   store.on('stranger', ({ tag, name, urls: [url] }: Sighting) => {
@@ -199,7 +204,7 @@ function tellOfStrangers(store: Store, logger: Logger): void {
     told.add(tag);
     logger.warn(
       { name, url },
-      'another cluster is on this network, with another key. If it should be the same one: start with its key, in a new directory',
+      'found another cluster with a different key on this network; to join it, start with its key in a new directory',
     );
   });
 }
@@ -207,15 +212,15 @@ function tellOfStrangers(store: Store, logger: Logger): void {
 const urlsOf = (store: Store, { host, tlsCert }: Settings): string[] =>
   reachableHosts(host).map((each) => urlOf(each, store.port ?? 0, tlsCert !== undefined));
 
-/** Where people open the app: as they are told to reach the node, or else by its first address. */
+/** Returns the app's URL, based on the first `--address` or else on the node's first address. */
 function appUrl(store: Store, options: Settings): string {
   const [address = urlsOf(store, options)[0] ?? ''] = options.address ?? [];
   return appUrlOf(peerUrl(address));
 }
 
 /**
- * The same for somebody with a phone, who needs a token. Only where people read it: what a service prints is kept in a log.
- * On the node's own machine nobody needs one.
+ * Returns the app's URL with an invitation, which another device needs to get a token. A local browser needs none.
+ * Returns undefined unless the output is a terminal or `--qr` is set, because a service's output ends up in a log.
  */
 function invitationTo(store: Store, options: Settings, { key }: Credentials): string | undefined {
   const isRead = isTerminal || options.qr === true;
@@ -223,7 +228,7 @@ function invitationTo(store: Store, options: Settings, { key }: Credentials): st
   return inviteUrl(appUrl(store, options), store.createInvitation().code);
 }
 
-/** What `--json` prints: one line, once it listens. The key is not in it: `hearsay invite --json` shows it. */
+/** The line that `--json` prints once the node listens. It omits the key, which `hearsay invite --json` prints. */
 function introduction(store: Store, options: Settings, { key, isNewKey }: Credentials, version: string): object {
   const { node, name, role, cluster } = store.status();
   const { host, dir } = options;
@@ -256,42 +261,43 @@ async function introduce(store: Store, options: Settings, credentials: Credentia
   const rows = [
     ['node', `${oneLine(name)} (${node})${role === 'leaf' ? ', a leaf' : ''}`],
     ['data', options.dir],
-    ...(key === undefined
-      ? []
-      : [['key', `${keyFileOf(options.dir)}${isNewKey ? ', made just now: keep it secret' : ''}`]]),
+    ...(key === undefined ? [] : [['key', `${keyFileOf(options.dir)}${isNewKey ? ' (new; keep it secret)' : ''}`]]),
     [
       'cluster',
-      cluster ?? (credentials.isFounding ? 'a new one' : 'none yet: it will be that of the first node it meets'),
+      cluster ?? (credentials.isFounding ? 'new' : 'none yet: it joins the cluster of the first node it connects to'),
     ],
     ['listening', urlsOf(store, options).join(', ')],
     ...(options.serve === undefined ? [] : [['app', invitation ?? appUrl(store, options)]]),
     ['try', `${ownCommand().client} set greeting hello${where}`],
-    ...(role === 'leaf' ? [] : [['join it', joinLine(store, options, credentials, url)]]),
+    ...(role === 'leaf' ? [] : [['to join', joinLine(store, options, credentials, url)]]),
   ];
   await print(paint(`hearsay ${version}`, 'bold'));
   for (const [label = '', text = ''] of rows) await print(`  ${paint(label.padEnd(10), 'dim')} ${text}`);
   if (invitation === undefined) return;
   for (const line of await qrLines(invitation)) await print(line);
-  await print(`  For one phone, within a day. The next one: ${ownCommand().client} invite --app${where}`);
+  await print(`  Valid for one device, for a day. For another invitation: ${ownCommand().client} invite --app${where}`);
 }
 
 function joinLine(store: Store, options: Settings, { key, isNewKey }: Credentials, url: string): string {
   const command = ownCommand();
   const port = store.port ?? 0;
   const next = port < 65_535 ? port + 1 : 0;
-  // A directory that this node does not have, also when it was itself started so.
+  // Derive the directory from the port, so that it differs from this node's even if this node was started the same way.
   const elsewhere = isLoopbackHost(options.host) ? ` --dir ./.hearsay-${next} --port ${next}` : '';
   if (key === undefined) return `${command.start}${elsewhere} --join ${url}`;
-  // Of a node that this machine alone can reach, the others have its file.
+  // Only local nodes can join a loopback node, and they can read its key file.
   if (!isNewKey && isLoopbackHost(options.host))
     return `${command.start}${elsewhere} --key-file ${keyFileOf(options.dir)} --join ${url}`;
-  if (!isNewKey) return `${command.client} invite${port === PORT_DEFAULT ? '' : ` --url ${url}`} shows the line`;
+  if (!isNewKey) return `${command.client} invite${port === PORT_DEFAULT ? '' : ` --url ${url}`} prints the command`;
   if (options.lan !== true) return inviteLine(command.start + elsewhere, key, url);
   const lanPort = options.lanPort === undefined ? '' : ` --lan-port ${options.lanPort}`;
   return inviteLine(command.start + elsewhere + lanPort, key, null);
 }
 
-/** Resolves once it is ready, however long that takes; to false when it closes or fails before, which is said elsewhere. */
+/**
+ * Resolves to true once the store is ready, without a timeout. Resolves to false if it closes or fails first, which is
+ * reported elsewhere.
+ */
 async function isReadyAtLast(store: Store, logger: Logger): Promise<boolean> {
   const lonely = setTimeout(() => tellLonely(store, logger), LONELY_MS);
   lonely.unref();
@@ -309,13 +315,13 @@ async function tellReady(store: Store, options: Settings): Promise<void> {
   const { node, cluster, links } = store.status();
   const peers = links.flatMap(({ name }) => (name === null ? [] : [name]));
   if (options.json) return printJson({ event: 'ready', node, cluster, peers });
-  const met = peers.length === 0 ? 'it waits for nobody' : `connected with ${peers.map(oneLine).join(', ')}`;
+  const met = peers.length === 0 ? 'not waiting for any peer' : `connected to ${peers.map(oneLine).join(', ')}`;
   await print(`  ${paint('ready'.padEnd(10), 'green')} ${met}`);
 }
 
 function tellLonely(store: Store, logger: Logger): void {
   const { isRemoved, peers } = store.status();
-  // That was said, with what to do.
+  // The removal has already been reported, with a hint.
   if (isRemoved) return;
   const failures = peers.targets.flatMap(({ addresses: [address], lastError }) => {
     return lastError === null ? [] : [`${address ?? 'a node without an address'}: ${lastError}`];
@@ -323,6 +329,6 @@ function tellLonely(store: Store, logger: Logger): void {
   const tried = failures.length === 0 ? {} : { tried: failures.slice(0, 5) };
   logger.warn(
     tried,
-    'not ready: no member has answered yet. It is tried again and again; to go on without them: --alone',
+    'not ready: no member has responded yet; retrying (restart with --alone to continue without them)',
   );
 }

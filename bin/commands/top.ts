@@ -1,35 +1,35 @@
 /**
- * `hearsay top`: a node and its cluster as they are now, drawn anew every second; how much it writes, reads, sends and receives
- * comes from the difference of two looks (`/v1/status`, and `/metrics` where the node has them).
+ * `hearsay top`: a live view of a node and its cluster, refreshed every second by default. Rates are computed from two
+ * consecutive samples of `/v1/status` and, if available, `/metrics`.
  *
- *     q, Ctrl-C: ends    ↑ ↓ PgUp PgDn: through the members    space: at once
+ *     q, Ctrl-C: quit    ↑ ↓ PgUp PgDn: scroll the members    space: refresh
  *
- * It draws on the terminal's other screen and leaves the first one as it was, also when it fails. With `--json` it draws nothing:
- * a line for each look, for scripts that would like rates.
+ * It draws on the terminal's alternate screen and restores the main screen on exit, even after an error. With `--json`
+ * it prints one line per sample instead.
  */
 import type { Client, Member, Status } from '../../src/client/index.ts';
 import { EXIT, Failure, failureOf } from '../failure.ts';
-import { bytesText, countText, equalText, lagText, phiText, secondsText } from '../format.ts';
+import { bytesText, countText, equalText, lagText, phiText, secondsText, sentence } from '../format.ts';
 import { cutLine, isTerminal, oneLine, paint, printJson, table } from '../output.ts';
 import { sourceOf, type NodeOptions } from '../source.ts';
 import { clockTroubleOf, othersOf, problemsOf } from './status.ts';
 
 export interface TopOptions extends NodeOptions {
-  /** ms between two looks. */
+  /** Milliseconds between samples. */
   readonly interval: number;
-  /** So many looks; default: no end. */
+  /** Exit after this many samples. Default: no limit. */
   readonly count?: number;
 }
 
-/** What a look finds. */
+/** One sample. */
 export interface Look {
   readonly timeMs: number;
   readonly status: Status;
-  /** Sums of the node's metrics over all labels, by name; empty where it tells none. */
+  /** The node's metrics by name, summed over all labels. Empty if metrics are unavailable. */
   readonly totals: ReadonlyMap<string, number>;
 }
 
-/** Per second; null where it is not known: at the first look, without metrics, and over a restart of the node. */
+/** Rates per second. A rate is null for the first sample, without metrics, and across a restart of the node. */
 export interface Rates {
   readonly writes: number | null;
   readonly reads: number | null;
@@ -37,14 +37,14 @@ export interface Rates {
   readonly requests: number | null;
   readonly bytesSent: number | null;
   readonly bytesReceived: number | null;
-  /** ms from closing a batch to its being durable, on average. */
+  /** The mean time in ms from closing a batch until it is durable. */
   readonly commitMs: number | null;
 }
 
 export async function top({ json, interval, count = Number.POSITIVE_INFINITY, ...options }: TopOptions): Promise<void> {
   if (json !== true && !(isTerminal && process.stdin.isTTY)) {
-    throw new Failure(EXIT.failed, 'NoTerminal', 'top draws on a terminal, and there is none', {
-      hint: 'For scripts: hearsay top --json, or hearsay status.',
+    throw new Failure(EXIT.failed, 'NoTerminal', '"hearsay top" needs a terminal.', {
+      hint: 'In scripts, use "hearsay top --json" or "hearsay status".',
     });
   }
   await using source = await sourceOf(options);
@@ -58,14 +58,14 @@ interface Pace {
   readonly count: number;
 }
 
-// ---------------------------------------------------------------- looking
+// ---------------------------------------------------------------- sampling
 
 async function lookAt(client: Client, signal?: AbortSignal): Promise<Look> {
   const [status, totals] = await Promise.all([client.status({ signal }), totalsOf(client, signal)]);
   return { timeMs: Date.now(), status, totals };
 }
 
-/** Not every node tells metrics, and not every token may read them. */
+/** Returns an empty map if the node has no metrics or the token may not read them. */
 async function totalsOf(client: Client, signal?: AbortSignal): Promise<ReadonlyMap<string, number>> {
   try {
     return sumsOf(await client.metrics({ signal }));
@@ -76,7 +76,7 @@ async function totalsOf(client: Client, signal?: AbortSignal): Promise<ReadonlyM
   }
 }
 
-/** The text of Prometheus: `name{label="…"} value`, summed over the labels. */
+/** Parses Prometheus text (`name{label="…"} value`) and sums each metric over its labels. */
 export function sumsOf(text: string): Map<string, number> {
   const sums = new Map<string, number>();
   for (const line of text.split('\n')) {
@@ -108,7 +108,7 @@ export function ratesOf(before: Look | null, now: Look): Rates {
   };
 }
 
-// ---------------------------------------------------------------- for scripts
+// ---------------------------------------------------------------- JSON output
 
 async function printLooks(client: Client, first: Look, { interval, count }: Pace): Promise<void> {
   let before: Look | null = null;
@@ -131,7 +131,7 @@ async function printLooks(client: Client, first: Look, { interval, count }: Pace
   }
 }
 
-// ---------------------------------------------------------------- for people
+// ---------------------------------------------------------------- terminal output
 
 const ENTER = '\u001b[?1049h\u001b[?25l';
 const LEAVE = '\u001b[?25h\u001b[?1049l';
@@ -141,7 +141,7 @@ async function draw(client: Client, first: Look, { interval, count }: Pace): Pro
   const view = new View(first, interval);
   let end = (_error?: unknown): void => {};
   const ended = new Promise<unknown>((resolve) => void (end = resolve));
-  // A look that is under way when somebody quits must neither hold the program up nor draw.
+  // A request that is in flight when the user quits must not delay the exit or trigger a redraw.
   const looking = new AbortController();
   const redraw = (): void => void stdout.write(view.frame(stdout.columns || 80, stdout.rows || 24));
   let timer: NodeJS.Timeout | undefined;
@@ -158,7 +158,7 @@ async function draw(client: Client, first: Look, { interval, count }: Pace): Pro
     } catch (error) {
       if (looking.signal.aborted) return;
       const failure = failureOf(error);
-      // It may come back; what refuses, will refuse again.
+      // An unreachable node may come back, but a rejected request would be rejected again.
       if (failure.exitCode !== EXIT.unreachable) return end(error);
       view.lost(failure.message);
     }
@@ -177,7 +177,7 @@ async function draw(client: Client, first: Look, { interval, count }: Pace): Pro
     if (action !== undefined) view.scroll(action, stdout.rows || 24);
     redraw();
   };
-  // Those of a key that is held down come several at a time.
+  // A key that is held down delivers several presses in one chunk.
   const keys = (bytes: Buffer): void => bytes.toString('latin1').match(KEY)?.forEach(press);
   stdout.write(ENTER);
   stdin.setRawMode(true).resume().on('data', keys);
@@ -197,7 +197,7 @@ async function draw(client: Client, first: Look, { interval, count }: Pace): Pro
   }
 }
 
-/** A key as a terminal sends it: a sequence of its own, or a character. */
+/** Matches one key press: an escape sequence or a single character. */
 const KEY = /\u001b\[[\d;]*[^\d;]|[^]/g;
 
 type Scroll = 'up' | 'down' | 'page up' | 'page down';
@@ -214,10 +214,10 @@ const KEYS: Readonly<Record<string, Scroll | 'quit' | 'look'>> = {
   '\u001b[6~': 'page down',
 };
 
-/** More hide what they are about; `hearsay status` has all. */
+/** More lines would crowd out the rest of the screen. `hearsay status` shows all problems. */
 const PROBLEMS_MAX = 3;
 
-/** What is on the screen. */
+/** The screen's state and layout. */
 export class View {
   #before: Look | null = null;
   #now: Look;
@@ -236,7 +236,7 @@ export class View {
     this.#lost = null;
   }
 
-  /** The node cannot be reached any more. */
+  /** Records that the node has become unreachable. */
   lost(why: string): void {
     this.#lost = why;
   }
@@ -247,7 +247,7 @@ export class View {
     this.#scrolled = Math.min(most, Math.max(0, this.#scrolled + (how.endsWith('up') ? -step : step)));
   }
 
-  /** What to write to the terminal: each line to its end, so that nothing flickers, and nothing of the last one stays. */
+  /** Returns the output for one frame. Each line is overwritten and cleared to its end, which avoids flicker. */
   frame(columns: number, rows: number): string {
     const lines = this.lines(columns, rows);
     return `\u001b[H${lines.map((line) => `${line}\u001b[K`).join('\r\n')}\u001b[J`;
@@ -261,7 +261,7 @@ export class View {
       `hearsay top  ${oneLine(status.name)}  ${time}  every ${secondsText(this.#intervalMs / 1_000)}  q: quit`,
     );
     const problems = [
-      ...(this.#lost === null ? [] : [`${this.#lost}; trying again`]),
+      ...(this.#lost === null ? [] : [`${sentence(this.#lost)} Retrying.`]),
       ...problemsOf(status),
       ...clockTroubleOf(status),
     ];
@@ -273,15 +273,15 @@ export class View {
       '',
     ];
     const others = othersOf(status.members);
-    if (others.length === 0) return [...above, paint('no other members', 'dim')].slice(0, rows);
-    // On a small screen the members have three lines all the same: what is wrong stands above the rates, which go first.
+    if (others.length === 0) return [...above, paint('No other members.', 'dim')].slice(0, rows);
+    // On a small screen, reserve three lines for the members. The rates are dropped before the problems above them.
     above.length = Math.min(above.length, Math.max(1, rows - 3));
     const room = Math.max(1, rows - above.length - 1);
     const hasRest = others.length > room;
-    // Where all fit there is nothing to scroll, also when there were more of them, or a smaller screen, a moment ago.
+    // Reset the scroll position if all members fit, for example after the terminal was enlarged.
     if (!hasRest) this.#scrolled = 0;
     const shown = others.slice(this.#scrolled, this.#scrolled + (hasRest ? Math.max(1, room - 1) : room));
-    // On a narrow screen a few columns that can be read are better than all of them.
+    // On a narrow screen, show only the main columns, so that they stay readable.
     const isNarrow = columns < NARROW;
     const part = (cells: readonly string[]): readonly string[] =>
       isNarrow ? cells.filter((_, i) => NARROW_COLUMNS.has(i)) : cells;
@@ -292,7 +292,7 @@ export class View {
     );
     if (hasRest) {
       const [from, to] = [this.#scrolled + 1, this.#scrolled + shown.length];
-      body.push(paint(cut(`members ${from} to ${to} of ${others.length}; ↑ ↓ for others`), 'dim'));
+      body.push(paint(cut(`Members ${from} to ${to} of ${others.length}. Use ↑ ↓ to scroll.`), 'dim'));
     }
     return [...above, ...body].slice(0, rows);
   }
@@ -308,7 +308,7 @@ function factLines({ status, totals }: Look): string[] {
       `links ${links.length}, ${equal} equal`,
       ...(events === undefined ? [] : [`events ${countText(events)}`]),
       ...(totals.has('hearsay_watches') ? [`watches ${totals.get('hearsay_watches')}`] : []),
-      `not durable yet ${bytesText(storage.pendingBytes)}`,
+      `not yet durable ${bytesText(storage.pendingBytes)}`,
     ].join('  '),
   ];
 }

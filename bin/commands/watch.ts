@@ -1,4 +1,4 @@
-/** `hearsay watch`: the changes under a prefix as they come; after a broken connection it goes on where it was. */
+/** `hearsay watch`: prints changes under a prefix as they happen, and resumes after a broken connection. */
 import type { NodeOptions } from '../source.ts';
 import { toJson, type WatchItem } from '../../src/client/index.ts';
 import { connect } from '../client.ts';
@@ -9,7 +9,7 @@ import { tellOfWildcards } from '../wildcards.ts';
 
 export interface WatchOptions extends NodeOptions {
   readonly since?: string;
-  /** Default: no end. */
+  /** Exit after this many changes. Default: no limit. */
   readonly count?: number;
 }
 
@@ -26,8 +26,11 @@ export async function watch(
     since,
     signal: stopping.signal,
     interrupted: (interruption) => {
-      const how = interruption.since === undefined ? 'watching again from now on' : 'going on where it was';
-      note(`the connection ended; ${how}`);
+      const how =
+        interruption.since === undefined
+          ? 'Watching again from now; changes in between may be missed.'
+          : 'Resuming from the last change.';
+      note(`The connection was lost. ${how}`);
     },
   });
   for await (const item of items) {
@@ -37,7 +40,7 @@ export async function watch(
   }
 }
 
-/** As the event stream has it (docs/reference/HTTP.md). */
+/** Formats an item as in the event stream (docs/reference/HTTP.md). */
 function jsonOf(item: WatchItem): string {
   if (item.event !== 'change') return jsonText(item);
   const { event, key, fields, type, element, isPresent, value, isDamaged, clock } = item;
@@ -54,13 +57,13 @@ function jsonOf(item: WatchItem): string {
   });
 }
 
-/** Undefined where there is nothing to print. */
+/** Returns undefined if there is nothing to print. */
 function lineOf(item: WatchItem): string | undefined {
-  if (item.event === 'listing-begins') note('everything there is; what is not listed is not there any more:');
-  if (item.event === 'listing-ends') note('and from here on, changes:');
+  if (item.event === 'listing-begins') note('Current values (anything not listed no longer exists):');
+  if (item.event === 'listing-ends') note('Changes from now on:');
   if (item.event !== 'change') return undefined;
   const kind = kindOf(item.fields.at(-1) ?? '');
-  // Its pieces come and go, and say nothing to people.
+  // A document's chunks are not readable, so only report that it changed.
   if (kind !== undefined)
     return [
       [item.key, ...item.fields.slice(0, -1)].map(oneLine).join(' → '),

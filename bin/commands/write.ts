@@ -1,4 +1,4 @@
-/** The commands that write values on a running node, one or many. A write that went well says nothing, unless it is asked to. */
+/** The commands that write values to a running node. Except for `incr`, they print results only with `--json`. */
 import { fstatSync } from 'node:fs';
 import { parseValue } from '../arguments.ts';
 import { keysFromInput } from '../keys.ts';
@@ -18,7 +18,7 @@ interface Written {
   readonly value?: Json;
 }
 
-/** Requests at a time, where there are many. */
+/** The maximum number of concurrent requests. */
 const AT_A_TIME = 128;
 
 export async function set(key: string, text: string, options: WriteOptions): Promise<void> {
@@ -38,7 +38,7 @@ export async function incr(key: string, amount: number, options: PlaceOptions): 
   await tellOthers();
 }
 
-/** `add` and `remove`: a request for each element. Where one fails, others may be written. */
+/** `add` and `remove`: sends one request per element. If one fails, others may still have been written. */
 export async function changeSet(
   op: 'add' | 'remove',
   key: string,
@@ -53,7 +53,7 @@ export async function changeSet(
   await tellOthers();
 }
 
-/** `hearsay list`: pushes are requests one after the other, since their order is what they are about. */
+/** `hearsay list`: sends the changes one after another, because their order matters. */
 export async function changeList(key: string, changes: readonly object[], options: WriteOptions): Promise<void> {
   // Nodes of every release accept `map`, and scripts read it in the answer.
   const query = placeQuery(options, 'map');
@@ -102,15 +102,18 @@ export async function del(keys: readonly string[], options: PlaceOptions): Promi
 const nothing = async (): Promise<void> => {};
 
 /**
- * `-` alone stands for the keys on standard input; after `--` it is a key. Where nothing is piped, as on a terminal or in a service,
- * it is the key of that name if there is one.
+ * Whether to read the keys from standard input. `-` alone means yes, but after `--` it is a key. It is also a key if
+ * nothing is piped (on a terminal or in a service) and a key of that name exists.
  */
 async function arePiped(keys: readonly string[], options: PlaceOptions): Promise<boolean> {
   if (keys.length !== 1 || keys[0] !== '-' || process.argv.at(-2) === '--') return false;
   return !fstatSync(0).isCharacterDevice() || (await typesAt('-', [], options)).length === 0;
 }
 
-/** Some at a time; in a session one after the other, since each has to know of the one before. What is told is in order. */
+/**
+ * Writes the items concurrently in batches, and prints the results in order. In a session it writes one at a time,
+ * because each request needs the token from the previous one.
+ */
 async function forEach<Item>(
   items: readonly Item[],
   options: PlaceOptions,

@@ -1,4 +1,4 @@
-/** The commands about the cluster: who is in it, who comes and goes, and the tokens of who is let in. */
+/** Definitions of the cluster commands: membership, invitations, keys and tokens. */
 import type { NodeOptions } from '../source.ts';
 import { type Command, Option } from 'commander';
 import { parseDuration, parseTimeout } from '../arguments.ts';
@@ -9,10 +9,10 @@ import { examples, lookCommand, nodeCommand } from './common.ts';
 const cluster = () => import('../commands/cluster.ts');
 
 export function defineCluster(program: Command): void {
-  nodeCommand(program, 'invite', 'Print the lines that join the cluster, to type on another machine.')
-    .option('--dir <directory>', 'read the key there, whether or not a node runs')
-    .option('--app', 'invite to the web app that the node serves: a URL for one phone, within a day')
-    .option('--qr', 'with --app: draw the QR code also where no terminal is')
+  nodeCommand(program, 'invite', 'Print the commands that join another machine to the cluster.')
+    .option('--dir <directory>', 'read the key from this data directory; the node need not be running')
+    .option('--app', "print a URL for the node's web app, valid for one device within a day")
+    .option('--qr', 'with --app: print the QR code even if the output is not a terminal')
     .addHelpText(
       'after',
       examples('hearsay invite', 'hearsay invite --dir ./.hearsay', 'hearsay invite --json', 'hearsay invite --app'),
@@ -21,44 +21,40 @@ export function defineCluster(program: Command): void {
       options.app === true ? (await cluster()).inviteToApp(options) : (await cluster()).invite(options),
     );
 
-  const memberCommands = lookCommand(
-    program,
-    'members',
-    'Print who is in the cluster; or remove one that never comes back.',
-  )
+  const memberCommands = lookCommand(program, 'members', 'List the members of the cluster, or remove one.')
     .enablePositionalOptions()
     .hook('preAction', (members, acting) => {
       if (acting === members) return;
       if (members.getOptionValueSource('dir') !== undefined)
         throw usageFailure(
-          '--dir looks into a directory, and a node is removed by another one',
-          'Name that with --url.',
+          'A member cannot be removed with --dir.',
+          'Use --url to name a running node of the cluster.',
         );
-      // Where `--url` stands before `remove`, it is meant for it: another node's cluster would lose a member.
+      // Options before `remove` also apply to it. Ignoring `--url` would remove a member from the wrong cluster.
       for (const [name, value] of Object.entries(members.opts()))
         if (acting.getOptionValueSource(name) !== 'cli') acting.setOptionValue(name, value);
     })
     .addHelpText('after', examples('hearsay members', 'hearsay members --dir ./.hearsay', 'hearsay members remove nas'))
     .action(async (options: NodeOptions) => (await cluster()).members(options));
 
-  nodeCommand(memberCommands, 'remove', 'Remove a node that is gone for good. What only it had is lost.')
-    .argument('<node>', 'its id, the beginning of it, or its name')
-    .option('--force', 'also one that is connected, and should rather leave')
+  nodeCommand(memberCommands, 'remove', 'Remove a node that is permanently gone. Writes that only it had are lost.')
+    .argument('<node>', 'node id, id prefix or name')
+    .option('--force', 'remove it even if it is connected; prefer "hearsay leave" on that node')
     .addHelpText('after', examples('hearsay members remove nas', 'hearsay members remove 3f2a --force'))
     .action(async (node: string, options: RemoveOptions) => (await cluster()).removeMember(node, options));
 
-  nodeCommand(program, 'leave', 'Let the node leave its cluster: others get all it has, and it ends.')
-    .option('--timeout <duration>', 'how long that may take, up to 60m; default: 30s', parseTimeout(60))
+  nodeCommand(program, 'leave', 'Make the node hand its data to the other members, leave the cluster and exit.')
+    .option('--timeout <duration>', 'how long to wait, up to 60m; default: 30s', parseTimeout(60))
     .addHelpText('after', examples('hearsay leave', 'hearsay leave --timeout 10m'))
     .action(async (options: LeaveOptions) => (await cluster()).leave(options));
 
   program
     .command('key')
-    .description('Make cluster keys.')
+    .description('Create cluster keys.')
     .addHelpText('after', examples('hearsay key create new.key'))
     .command('create')
-    .description('Make the key of a cluster, for nodes that are told it, or to replace one that has leaked.')
-    .argument('[file]', 'a new file, which only you can read; default: it is printed')
+    .description('Create a cluster key, to start nodes with or to replace a leaked key.')
+    .argument('[file]', 'a new file, readable only by you; default: print the key')
     .option('--json', 'print JSON')
     .addHelpText('after', examples('hearsay key create new.key', 'export HEARSAY_KEY=$(hearsay key create)'))
     .action(async (file: string | undefined, options: { readonly json?: boolean }) =>
@@ -67,19 +63,19 @@ export function defineCluster(program: Command): void {
 
   const tokenCommands = program
     .command('token')
-    .description('Make, list and revoke tokens: of leaves, and of clients of the HTTP API on other machines.')
+    .description('Create, list and revoke tokens for leaves and remote HTTP clients.')
     .addHelpText('after', examples('hearsay token create phone --write --prefix user:', 'hearsay token list --json'));
 
-  nodeCommand(tokenCommands, 'create', 'Make a token, and print it; it is not shown again.')
-    .argument('<name>', 'what people call it')
+  nodeCommand(tokenCommands, 'create', 'Create a token and print it. It is shown only once.')
+    .argument('<name>', 'a name for the token')
     .addOption(
-      new Option('--mode <mode>', 'what it is for; admin: everything, through the HTTP API, for all keys')
+      new Option('--mode <mode>', 'access level; admin allows everything on all keys through the HTTP API')
         .choices(['read', 'write', 'admin'])
         .default('read'),
     )
-    .addOption(new Option('--write', 'the same as --mode write').implies({ mode: 'write' }))
-    .option('--prefix <prefixes...>', 'for keys that begin so; default: all keys')
-    .option('--ttl <duration>', 'let it expire: 10m, 2h or 30d; default: never', parseDuration)
+    .addOption(new Option('--write', 'same as --mode write').implies({ mode: 'write' }))
+    .option('--prefix <prefixes...>', 'restrict it to keys with these prefixes; default: all keys')
+    .option('--ttl <duration>', 'expire after this time, such as 10m, 2h or 30d; default: never', parseDuration)
     .addHelpText(
       'after',
       examples(
@@ -90,12 +86,12 @@ export function defineCluster(program: Command): void {
     )
     .action(async (name: string, options: TokenOptions) => (await cluster()).createToken(name, options));
 
-  nodeCommand(tokenCommands, 'list', 'Print the tokens that were made, without their secrets.')
+  nodeCommand(tokenCommands, 'list', 'List the tokens, without their secrets.')
     .addHelpText('after', examples('hearsay token list', 'hearsay token list --json'))
     .action(async (options: NodeOptions) => (await cluster()).listTokens(options));
 
-  nodeCommand(tokenCommands, 'revoke', 'Revoke a token: who comes with it is turned away.')
-    .argument('<token>', 'its id, the beginning of it, or its name')
+  nodeCommand(tokenCommands, 'revoke', 'Revoke a token, so that nodes reject it.')
+    .argument('<token>', 'token id, id prefix or name')
     .addHelpText('after', examples('hearsay token revoke phone'))
     .action(async (token: string, options: NodeOptions) => (await cluster()).revokeToken(token, options));
 }

@@ -1,4 +1,4 @@
-/** What the definitions of commands have in common: options that mean the same wherever they are, and how help ends. */
+/** Options and help text that several command definitions share. */
 import { type Command, Option } from 'commander';
 import { collect, parseCount, parseLevel, parseTimeout, URL_DEFAULT } from '../arguments.ts';
 import { usageFailure } from '../failure.ts';
@@ -18,13 +18,13 @@ export const SETS = ['set', 'set-remove-wins'];
 export const FLAGS = ['flag', 'flag-disable-wins'];
 
 export const VALUES = `
-What is JSON is stored as such ('{"a":1}', 12, true, null), all else as text,
-and so is a number that would come back otherwise than typed (1.10, 1e3).
---string takes everything for text. What JSON cannot say has a tag:
+Valid JSON ('{"a":1}', 12, true, null) is stored as JSON, anything else as a
+string. A number that would not read back as typed (1.10, 1e3) is also stored
+as a string. --string always stores a string. Types that JSON lacks use a tag:
   '{"$bigint":"12"}'  '{"$date":"2030-01-01T00:00:00Z"}'  '{"$bytes":"aGk="}'
-Write -- before a value that begins with a dash.`;
+Put -- before a value that starts with a dash.`;
 
-/** Help's last part. */
+/** Formats the examples at the end of a command's help. */
 export const examples = (...lines: readonly string[]): string =>
   `\nExamples:\n${lines.map((line) => `  $ ${line}`).join('\n')}`;
 
@@ -33,27 +33,30 @@ export function nodeCommand(parent: Command, name: string, description: string):
   return parent
     .command(name)
     .description(description)
-    .addOption(new Option('-u, --url <url>', 'the node to ask').env('HEARSAY_URL').default(URL_DEFAULT))
-    .option('--token-file <file>', 'the token to ask with, from elsewhere; also HEARSAY_TOKEN')
-    .option('--json', 'print JSON, as the HTTP API gives it (docs/reference/HTTP.md)');
+    .addOption(new Option('-u, --url <url>', 'URL of the node').env('HEARSAY_URL').default(URL_DEFAULT))
+    .option('--token-file <file>', 'file with the token for a remote node; or set HEARSAY_TOKEN')
+    .option('--json', 'print JSON, as returned by the HTTP API (docs/reference/HTTP.md)');
 }
 
-/** One that only looks: at a running node, or into a data directory, whether or not a node has it open (source.ts). */
+/** A read-only command. It queries a running node, or a data directory even if a node has it open (source.ts). */
 export function lookCommand(parent: Command, name: string, description: string): Command {
   return withDir(nodeCommand(parent, name, description));
 }
 
-/** As `lookCommand`, of one that is there already. */
+/** Adds `--dir` to an existing command. */
 export function withDir(command: Command): Command {
   return command
-    .option('--dir <directory>', 'look into this data directory, and ask no node')
+    .option('--dir <directory>', 'read this data directory instead of contacting a node')
     .hook('preAction', (_, acting) => {
       if (acting.getOptionValueSource('dir') === undefined || acting.getOptionValueSource('url') !== 'cli') return;
-      throw usageFailure('--url asks a node, and --dir looks into a directory', 'Leave one of them out.');
+      throw usageFailure(
+        '--url and --dir cannot be used together.',
+        'Use --url to query a running node, or --dir to read a directory.',
+      );
     });
 }
 
-/** One that reads or writes at a place: a key, or a field of the map under it. */
+/** A command that reads or writes a key, or a field of the map under a key. */
 export function placeCommand(
   parent: Command,
   name: string,
@@ -66,38 +69,42 @@ export function placeCommand(
       keys,
       keys === '<key>'
         ? ''
-        : 'one or several; - reads them from standard input, one a line; a key named - goes after --',
+        : 'one or more keys; - reads them from standard input, one per line; put -- before a key named -',
     )
-    .option('-f, --field <name>', "a field of the key's map; again for a map within", collect);
+    .option('-f, --field <name>', "a field of the key's map; repeat for nested maps", collect);
   return types.length === 0
     ? command
-    : command.addOption(new Option('-t, --type <type>', 'what to take it for').choices(types));
+    : command.addOption(new Option('-t, --type <type>', 'the data type').choices(types));
 }
 
-/** Which part of a listing. */
+/** Adds the pagination options. */
 export function withPages(command: Command, what: string): Command {
   return command
-    .option(`-n, --limit <${what}>`, `at most so many ${what}; default: 100`, parseCount(1, 1_000_000_000))
-    .option('--all', `every one of the ${what}, page by page`)
-    .option('--after <name>', `begin behind this one of the ${what}`)
-    .option('--reverse', 'from the last one backwards');
+    .option(`-n, --limit <${what}>`, `print at most this many ${what}; default: 100`, parseCount(1, 1_000_000_000))
+    .option('--all', `print all ${what}, fetching them page by page`)
+    .option('--after <name>', 'start after this entry')
+    .option('--reverse', 'list in reverse order');
 }
 
 const TIMEOUT = 'how long to wait for other members: 500ms, 30s, 10m; default: 5s';
-const SESSION = 'go on with the session whose token is in this file; begins one when it is not there';
+const SESSION = 'continue the session stored in this file, or start one if the file does not exist';
 
-/** A command that writes. */
+/** Adds the write quorum and session options. */
 export function withW(command: Command): Command {
   return command
-    .option('--w <members>', 'wait until so many members have it: one, two, three, quorum, all or a number', parseLevel)
+    .option(
+      '--w <members>',
+      'wait until this many members have the write: one, two, three, quorum, all or a number',
+      parseLevel,
+    )
     .option('--timeout <duration>', TIMEOUT, parseTimeout(10))
     .option('--session <file>', SESSION);
 }
 
-/** A command that reads. */
+/** Adds the read quorum and session options. */
 export function withR(command: Command): Command {
   return command
-    .option('--r <members>', 'ask so many members first: one, two, three, quorum, all or a number', parseLevel)
+    .option('--r <members>', 'read from this many members: one, two, three, quorum, all or a number', parseLevel)
     .option('--timeout <duration>', TIMEOUT, parseTimeout(10))
     .option('--session <file>', SESSION);
 }

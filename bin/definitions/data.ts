@@ -1,4 +1,4 @@
-/** The commands that read and write values. */
+/** Definitions of the commands that read and write values. */
 import type { Command } from 'commander';
 import { parseCount, parseDuration } from '../arguments.ts';
 import type { GetOptions, PlaceOptions } from '../commands/data.ts';
@@ -14,24 +14,24 @@ const INDEX = parseCount(Number.MIN_SAFE_INTEGER, Number.MAX_SAFE_INTEGER);
 function defineList(program: Command): void {
   const lists = program
     .command('list')
-    .description('Insert, move and remove items of a list. "hearsay get" prints it.')
+    .description('Insert, move and remove list items. Use "hearsay get" to print a list.')
     .addHelpText('after', examples('hearsay list push todo milk tea', 'hearsay list move todo 1 0'));
   const valued = (name: string, description: string): Command =>
     withW(placeCommand(lists, name, description))
-      .option('--ttl <duration>', 'let them expire: 500ms, 30s, 10m, 2h or 7d', parseDuration)
-      .option('--string', 'take the values for text, whatever they look like');
+      .option('--ttl <duration>', 'expire the items after this time: 500ms, 30s, 10m, 2h or 7d', parseDuration)
+      .option('--string', 'treat the values as strings, even if they are valid JSON');
 
-  valued('push', 'Add items at the end.')
-    .argument('<values...>', 'each JSON, or text')
+  valued('push', 'Append items to a list.')
+    .argument('<values...>', 'JSON values or strings')
     .addHelpText('after', `${VALUES}\n${examples('hearsay list push todo milk tea')}`)
     .action(async (key: string, values: string[], options: WriteOptions) => {
       const { changeList, insertions } = await write();
       await changeList(key, insertions(values, undefined, options), options);
     });
 
-  valued('insert', 'Add items from an index on.')
-    .argument('<index>', 'the first is 0; -1 is before the last one', INDEX)
-    .argument('<values...>', 'each JSON, or text')
+  valued('insert', 'Insert items at an index.')
+    .argument('<index>', '0 is the start; -1 inserts before the last item', INDEX)
+    .argument('<values...>', 'JSON values or strings')
     .addHelpText(
       'after',
       `${VALUES}\n${examples('hearsay list insert todo 0 milk', 'hearsay list insert todo -1 rice')}`,
@@ -42,16 +42,16 @@ function defineList(program: Command): void {
     });
 
   withW(placeCommand(lists, 'move', 'Move an item.'))
-    .argument('<index>', 'where it is; less than 0: from the end', INDEX)
-    .argument('<to>', 'where it is to be then; less than 0: from the end', INDEX)
+    .argument('<index>', 'current index; a negative index counts from the end', INDEX)
+    .argument('<to>', 'index after the move; a negative index counts from the end', INDEX)
     .addHelpText('after', examples('hearsay list move todo 2 0', 'hearsay list move todo 0 -1'))
     .action(async (key: string, index: number, to: number, options: PlaceOptions) =>
       (await write()).changeList(key, [{ op: 'move', index, to }], options),
     );
 
   withW(placeCommand(lists, 'remove', 'Remove items.'))
-    .argument('<index>', 'of the first; less than 0: from the end', INDEX)
-    .argument('[count]', 'how many', parseCount(1, 10_000), 1)
+    .argument('<index>', 'index of the first item to remove; a negative index counts from the end', INDEX)
+    .argument('[count]', 'number of items', parseCount(1, 10_000), 1)
     .addHelpText('after', examples('hearsay list remove todo -1', 'hearsay list remove todo 3 2'))
     .action(async (key: string, index: number, count: number, options: PlaceOptions) =>
       (await write()).changeList(key, [{ op: 'remove', index, count }], options),
@@ -61,13 +61,16 @@ function defineList(program: Command): void {
 export function defineData(program: Command): void {
   withR(
     withPages(
-      withDir(placeCommand(program, 'get', 'Print what is under a key, or a part of a set, map or list.', TYPES)),
+      withDir(placeCommand(program, 'get', 'Print the value of a key, or part of a set, map or list.', TYPES)),
       'items',
     ),
   )
-    .option('--all-versions', 'every concurrent value, the winner first, with who wrote it and when')
-    .option('--has <element>', 'print whether the set has this element; exit code 1 when not')
-    .option('--string', 'take the element for text, whatever it looks like')
+    .option('--all-versions', 'print all concurrent values with their writer and time, the winner first')
+    .option(
+      'print whether the set contains this element; exit code 1 if it does not',
+      'print whether the set has this element; exit code 1 when not',
+    )
+    .option('--string', 'treat the element as a string, even if it is valid JSON')
     .addHelpText(
       'after',
       examples(
@@ -85,9 +88,9 @@ export function defineData(program: Command): void {
     .action(async (key: string, options: GetOptions) => (await import('../commands/data.ts')).get(key, options));
 
   withW(placeCommand(program, 'set', 'Set a register.'))
-    .argument('<value>', 'JSON, or text; - reads standard input')
-    .option('--ttl <duration>', 'let it expire: 500ms, 30s, 10m, 2h or 7d', parseDuration)
-    .option('--string', 'take the value for text, whatever it looks like')
+    .argument('<value>', 'a JSON value or a string; - reads standard input')
+    .option('--ttl <duration>', 'expire the value after this time: 500ms, 30s, 10m, 2h or 7d', parseDuration)
+    .option('--string', 'treat the value as a string, even if it is valid JSON')
     .addHelpText(
       'after',
       `${VALUES}\n${examples(
@@ -102,7 +105,7 @@ export function defineData(program: Command): void {
     )
     .action(async (key: string, value: string, options: WriteOptions) => (await write()).set(key, value, options));
 
-  withW(placeCommand(program, 'del', 'Delete what is under keys, of every type or of one.', TYPES, KEYS))
+  withW(placeCommand(program, 'del', 'Delete keys: all their types, or only the one given with --type.', TYPES, KEYS))
     .addHelpText(
       'after',
       examples(
@@ -116,10 +119,10 @@ export function defineData(program: Command): void {
     )
     .action(async (keys: string[], options: PlaceOptions) => (await write()).del(keys, options));
 
-  withW(placeCommand(program, 'incr', 'Add to a counter, and print the sum.'))
+  withW(placeCommand(program, 'incr', 'Add to a counter and print its new value.'))
     .argument(
       '[amount]',
-      'a whole number; less than 0 subtracts',
+      'an integer; a negative amount subtracts',
       parseCount(Number.MIN_SAFE_INTEGER, Number.MAX_SAFE_INTEGER),
       1,
     )
@@ -127,9 +130,9 @@ export function defineData(program: Command): void {
     .action(async (key: string, amount: number, options: PlaceOptions) => (await write()).incr(key, amount, options));
 
   withW(placeCommand(program, 'add', 'Add elements to a set.', SETS))
-    .argument('<elements...>', 'each JSON, or text')
-    .option('--ttl <duration>', 'let them expire: 500ms, 30s, 10m, 2h or 7d', parseDuration)
-    .option('--string', 'take the elements for text, whatever they look like')
+    .argument('<elements...>', 'JSON values or strings')
+    .option('--ttl <duration>', 'expire the elements after this time: 500ms, 30s, 10m, 2h or 7d', parseDuration)
+    .option('--string', 'treat the elements as strings, even if they are valid JSON')
     .addHelpText(
       'after',
       `${VALUES}\n${examples(
@@ -143,8 +146,8 @@ export function defineData(program: Command): void {
     );
 
   withW(placeCommand(program, 'remove', 'Remove elements from a set.', SETS))
-    .argument('<elements...>', 'each JSON, or text')
-    .option('--string', 'take the elements for text, whatever they look like')
+    .argument('<elements...>', 'JSON values or strings')
+    .option('--string', 'treat the elements as strings, even if they are valid JSON')
     .addHelpText('after', examples('hearsay remove tags milk', 'hearsay remove primes 2 3'))
     .action(async (key: string, elements: string[], options: WriteOptions) =>
       (await write()).changeSet('remove', key, elements, options),
@@ -153,7 +156,7 @@ export function defineData(program: Command): void {
   defineList(program);
 
   withW(placeCommand(program, 'enable', 'Turn flags on.', FLAGS, KEYS))
-    .option('--ttl <duration>', 'let it go off: 500ms, 30s, 10m, 2h or 7d', parseDuration)
+    .option('--ttl <duration>', 'turn the flags off after this time: 500ms, 30s, 10m, 2h or 7d', parseDuration)
     .addHelpText('after', examples('hearsay enable dark-mode', 'hearsay enable maintenance --ttl 10m'))
     .action(async (keys: string[], options: WriteOptions) => (await write()).setFlags(true, keys, options));
 

@@ -1,4 +1,4 @@
-/** The commands that ask why things are as they are. They change nothing. */
+/** Definitions of the read-only debugging commands. */
 import { Argument, type Command } from 'commander';
 import { collect, parseCount, parseDuration } from '../arguments.ts';
 import type { ClockOptions } from '../commands/clock.ts';
@@ -10,21 +10,21 @@ import { examples, lookCommand, nodeCommand, TYPES } from './common.ts';
 
 const COUNT_MAX = 1_000_000_000;
 
-/** Which part of an answer that may be long. */
+/** Adds the options for cursor-based pagination. */
 const withCursor = (command: Command, what: string): Command =>
   command
-    .option(`-n, --limit <${what}>`, `at most so many ${what}; default: 100`, parseCount(1, COUNT_MAX))
-    .option('--all', `every one of the ${what}, page by page`)
-    .option('--after <cursor>', 'go on where the last answer says');
+    .option(`-n, --limit <${what}>`, `print at most this many ${what}; default: 100`, parseCount(1, COUNT_MAX))
+    .option('--all', `print all ${what}, fetching them page by page`)
+    .option('--after <cursor>', 'continue from the cursor that the previous page printed');
 
 export function defineWhy(program: Command): void {
   withCursor(
-    lookCommand(program, 'explain', 'Say why a key has its value: who wrote what, which one wins, and who has it.'),
+    lookCommand(program, 'explain', "Explain a key's value: each write, which one wins, and which members have it."),
     'records',
   )
     .argument('<key>')
-    .option('-f, --field <name>', "a field of the key's map; again for a map within", collect)
-    .addOption(program.createOption('-t, --type <type>', 'of one type only').choices(TYPES))
+    .option('-f, --field <name>', "a field of the key's map; repeat for nested maps", collect)
+    .addOption(program.createOption('-t, --type <type>', 'explain only this type').choices(TYPES))
     .addHelpText(
       'after',
       examples('hearsay explain greeting', 'hearsay explain user:1 --field name', 'hearsay explain cart --json'),
@@ -33,12 +33,16 @@ export function defineWhy(program: Command): void {
       (await import('../commands/explain.ts')).explain(key, options),
     );
 
-  nodeCommand(program, 'diff', 'Say which records of two nodes differ, and what one has that the other lacks.')
+  nodeCommand(program, 'diff', 'List the records that differ between two nodes, and the events each one lacks.')
     .argument('<url>')
-    .argument('<other>', 'the URLs of two nodes; or data directories, as ./path or /path')
-    .option('-n, --limit <records>', 'at most so many records of each; default: 1000', parseCount(1, COUNT_MAX))
-    .option('--all', 'every record that differs')
-    .option('--deep', 'compare all they hold, and not what they have seen: for nodes whose disks are in doubt')
+    .argument('<other>', 'two node URLs, or data directories written as ./path or /path')
+    .option(
+      '-n, --limit <records>',
+      'print at most this many records per node; default: 1000',
+      parseCount(1, COUNT_MAX),
+    )
+    .option('--all', 'print every record that differs')
+    .option('--deep', 'compare stored contents instead of clocks; use it if you suspect disk corruption')
     .addHelpText(
       'after',
       examples(
@@ -48,17 +52,23 @@ export function defineWhy(program: Command): void {
         'hearsay diff http://127.0.0.1:7717 http://127.0.0.1:7718 --deep',
       ),
     )
-    .addHelpText('after', '\nExit code 1 when they differ.')
+    .addHelpText('after', '\nExits with code 1 if the nodes differ.')
     .action(async (url: string, other: string, options: DiffOptions) =>
       (await import('../commands/diff.ts')).diff(url, other, options),
     );
 
-  withCursor(lookCommand(program, 'pending', 'Say what each delete is still remembered for, and for whom.'), 'deletes')
+  withCursor(
+    lookCommand(program, 'pending', 'List the tombstones that the node still keeps, and what each one waits for.'),
+    'deletes',
+  )
     .addHelpText('after', examples('hearsay pending', 'hearsay pending --all --json'))
     .action(async (options: PendingOptions) => (await import('../commands/pending.ts')).pending(options));
 
-  withCursor(lookCommand(program, 'clock', 'Print what the node has seen: events, by actor and node.'), 'actors')
-    .option('--diff <url>', 'what only it, or only that other node, has seen; exit code 1 when there is any')
+  withCursor(
+    lookCommand(program, 'clock', "Print the node's clock: the events it has seen, by actor and node."),
+    'actors',
+  )
+    .option('--diff <url>', 'print the events that only one of the two nodes has seen; exit code 1 if there are any')
     .addHelpText(
       'after',
       examples('hearsay clock', 'hearsay clock --diff http://127.0.0.1:7718', 'hearsay clock --json'),
@@ -66,13 +76,17 @@ export function defineWhy(program: Command): void {
     .action(async (options: ClockOptions) => (await import('../commands/clock.ts')).clock(options));
 
   withCursor(
-    lookCommand(program, 'find', 'Find records with concurrent values, large ones, and those that expire soon.'),
+    lookCommand(program, 'find', 'Find records that have concurrent values, are large, or expire soon.'),
     'records',
   )
     .addArgument(new Argument('[what]').choices(['conflicts', 'large', 'expiring']).default('conflicts'))
-    .option('--prefix <prefix>', 'only under keys that begin so')
-    .option('--bytes <bytes>', 'large: from so many bytes on; default: 65536', parseCount(0, COUNT_MAX))
-    .option('--within <duration>', 'expiring: within 30s, 10m, 2h or 7d; default: 1h', parseDuration)
+    .option('--prefix <prefix>', 'search only keys with this prefix')
+    .option('--bytes <bytes>', 'with large: the minimum size; default: 65536', parseCount(0, COUNT_MAX))
+    .option(
+      '--within <duration>',
+      'with expiring: the time window, such as 30s, 10m, 2h or 7d; default: 1h',
+      parseDuration,
+    )
     .addHelpText(
       'after',
       examples('hearsay find', 'hearsay find large --bytes 1000 --prefix user:', 'hearsay find expiring --within 1d'),

@@ -1,4 +1,4 @@
-/** The commands that take care of a node and of its data. */
+/** Definitions of the maintenance commands. */
 import type { Command } from 'commander';
 import { parseCount } from '../arguments.ts';
 import type {
@@ -15,26 +15,22 @@ import { examples, lookCommand, nodeCommand } from './common.ts';
 const care = () => import('../commands/maintenance.ts');
 
 export function defineCare(program: Command): void {
-  nodeCommand(
-    program,
-    'doctor',
-    'Look for what is wrong with this machine, the node and its members, and say what to do.',
-  )
-    .option('--dir <directory>', 'where the data lives, when no node runs here', './.hearsay')
+  nodeCommand(program, 'doctor', 'Check this machine, the node and its members for problems, and suggest fixes.')
+    .option('--dir <directory>', 'data directory to check if no node is running here', './.hearsay')
     .option('--lan', 'test multicast even if no node with LAN discovery is running')
     .addHelpText('after', examples('hearsay doctor', 'hearsay doctor --dir /var/lib/hearsay', 'hearsay doctor --json'))
     .action(async (options: DoctorOptions) =>
       (await import('../commands/doctor.ts')).doctor(options, program.version() ?? ''),
     );
 
-  lookCommand(program, 'verify', 'Read everything that is on the disk, and tell what is damaged.')
-    .option('--repair', 'let the other members send again what is damaged')
+  lookCommand(program, 'verify', 'Read all stored data and report any corruption.')
+    .option('--repair', 'fetch corrupt records again from other members')
     .addHelpText('after', examples('hearsay verify', 'hearsay verify --repair', 'hearsay verify --dir ./.hearsay'))
     .action(async (options: VerifyOptions) => (await care()).verify(options));
 
-  lookCommand(program, 'backup', 'Write all that the node holds at this moment into a file.')
-    .argument('<file>', 'to be made; - is standard output')
-    .option('--since <file>', 'only what has changed since that backup')
+  lookCommand(program, 'backup', "Write a snapshot of the node's data to a file.")
+    .argument('<file>', 'the file to write; - is standard output')
+    .option('--since <file>', 'write only the changes since this backup')
     .addHelpText(
       'after',
       examples(
@@ -47,11 +43,11 @@ export function defineCare(program: Command): void {
 
   program
     .command('restore')
-    .description('Make a data directory of a backup, and of those that followed it.')
-    .argument('<files...>', 'a full backup, and the incremental ones that follow it, in their order')
-    .requiredOption('--dir <directory>', 'to be made')
-    .option('--keep-id', 'it is the very node that was backed up, which never runs again')
-    .option('--json', 'print what came of it as one line of JSON')
+    .description('Create a data directory from a full backup and its incremental backups.')
+    .argument('<files...>', 'a full backup, then its incremental backups in order')
+    .requiredOption('--dir <directory>', 'the data directory to create')
+    .option('--keep-id', 'keep the id of the node that was backed up; the original must never run again')
+    .option('--json', 'print the result as one line of JSON')
     .addHelpText(
       'after',
       examples(
@@ -62,15 +58,15 @@ export function defineCare(program: Command): void {
     )
     .action(async (files: string[], options: RestoreOptions) => (await care()).restoreFiles(files, options));
 
-  lookCommand(program, 'export', 'Print what is stored as lines of JSON, for other programs.')
-    .argument('[prefix]', 'with what the keys begin; default: all keys', '')
-    .option('-o, --out <file>', 'write into this file')
+  lookCommand(program, 'export', 'Print the stored values as JSON Lines, for other programs.')
+    .argument('[prefix]', 'export only keys with this prefix; default: all keys', '')
+    .option('-o, --out <file>', 'write to this file')
     .addHelpText('after', examples('hearsay export > all.jsonl', 'hearsay export user: --out users.jsonl'))
     .action(async (prefix: string, options: ExportOptions) => (await care()).exportValues(prefix, options));
 
-  nodeCommand(program, 'import', 'Make things be as lines of JSON say; what is so already is left alone.')
-    .argument('<file>', 'as export writes it; - is standard input')
-    .option('--skip <lines>', 'begin behind so many lines', parseCount(0, Number.MAX_SAFE_INTEGER))
+  nodeCommand(program, 'import', 'Write values from JSON Lines, skipping those that are already up to date.')
+    .argument('<file>', 'a file in the format of "hearsay export"; - is standard input')
+    .option('--skip <lines>', 'skip this many lines first', parseCount(0, Number.MAX_SAFE_INTEGER))
     .addHelpText('after', examples('hearsay import all.jsonl', 'hearsay import all.jsonl --skip 200000'))
     .action(async (file: string, options: ImportOptions) =>
       (await import('../commands/import.ts')).importValues(file, options),
@@ -78,10 +74,10 @@ export function defineCare(program: Command): void {
 
   program
     .command('compact')
-    .description('Make the data file as small as what is in it, while no node has it open.')
+    .description('Shrink the data file to fit its contents. The node must be stopped.')
     .option('--dir <directory>', 'the data directory', './.hearsay')
-    .option('--salvage', 'leave out what the disk has damaged; members send it again')
-    .option('--json', 'print what came of it as one line of JSON')
+    .option('--salvage', 'drop corrupt data; other members send it again')
+    .option('--json', 'print the result as one line of JSON')
     .addHelpText('after', examples('hearsay compact', 'hearsay compact --dir /var/lib/hearsay'))
     .action(async (options: CompactOptions) => (await care()).compactStore(options));
 }

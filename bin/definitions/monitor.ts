@@ -1,4 +1,4 @@
-/** The commands that look at what is there, and change nothing. */
+/** Definitions of the read-only monitoring commands. */
 import type { NodeOptions } from '../source.ts';
 import { type Command, Option } from 'commander';
 import { parseCount, parseInterval } from '../arguments.ts';
@@ -8,24 +8,22 @@ import type { WatchOptions } from '../commands/watch.ts';
 import { examples, lookCommand, nodeCommand, withPages } from './common.ts';
 
 export function defineLook(program: Command): void {
-  lookCommand(program, 'status', 'Print how the node is: its peers, and how far each is.')
+  lookCommand(program, 'status', 'Show the state of the node, its peers and their replication lag.')
     .addHelpText('after', examples('hearsay status', 'hearsay status --url http://127.0.0.1:7718 --json'))
     .action(async (options: NodeOptions) => (await import('../commands/status.ts')).status(options));
 
-  nodeCommand(
-    program,
-    'top',
-    'Watch the node and its cluster: rates, members, what is wrong; drawn anew as it changes.',
-  )
-    .addOption(new Option('--interval <duration>', 'between two looks').argParser(parseInterval).default(1_000, '1s'))
-    .option('-n, --count <looks>', 'end after so many looks', parseCount(1, 1_000_000_000))
+  nodeCommand(program, 'top', 'Show a live view of the node and its cluster: rates, members and problems.')
+    .addOption(
+      new Option('--interval <duration>', 'time between refreshes').argParser(parseInterval).default(1_000, '1s'),
+    )
+    .option('-n, --count <samples>', 'exit after this many samples', parseCount(1, 1_000_000_000))
     .addHelpText('after', examples('hearsay top', 'hearsay top --interval 5s', 'hearsay top --json --count 2'))
     .action(async (options: TopOptions) => (await import('../commands/top.ts')).top(options));
 
-  withPages(lookCommand(program, 'ls', 'List the keys that begin with a prefix, with their types and values.'), 'keys')
+  withPages(lookCommand(program, 'ls', 'List the keys that start with a prefix, with their types and values.'), 'keys')
     .argument('[prefix]', 'default: all keys', '')
-    .option('--keys', 'only the keys, one a line')
-    .option('--sizes', 'how many records each has, and about how many bytes, in place of the values')
+    .option('--keys', 'print only the keys, one per line')
+    .option('--sizes', 'print the record count and approximate size of each key instead of its value')
     .addHelpText(
       'after',
       examples(
@@ -40,13 +38,10 @@ export function defineLook(program: Command): void {
       (await import('../commands/data.ts')).list(prefix, options),
     );
 
-  nodeCommand(program, 'watch', 'Print changes under a prefix as they come, until Ctrl-C.')
+  nodeCommand(program, 'watch', 'Print changes under a prefix as they happen, until Ctrl-C.')
     .argument('[prefix]', 'default: all keys', '')
-    .option(
-      '--since <clock>',
-      'begin behind the clock of a line that an earlier watch --json printed, or with all: start',
-    )
-    .option('-n, --count <changes>', 'end after so many changes', parseCount(1, 1_000_000_000))
+    .option('--since <clock>', 'resume after a clock printed by watch --json; "start" lists all existing values first')
+    .option('-n, --count <changes>', 'exit after this many changes', parseCount(1, 1_000_000_000))
     .addHelpText(
       'after',
       examples(

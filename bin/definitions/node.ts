@@ -1,4 +1,4 @@
-/** The commands that run something themselves: a node, simulated clusters. */
+/** Definitions of `start`, `simulate` and `completion`, which need no running node. */
 import { Argument, type Command, Option } from 'commander';
 import { parseCount, PORT_DEFAULT } from '../arguments.ts';
 import type { Shell } from '../commands/completion.ts';
@@ -9,70 +9,74 @@ import { examples } from './common.ts';
 export function defineNode(program: Command): void {
   program
     .command('start')
-    .description('Run a node, until Ctrl-C or SIGTERM.')
-    .option('--dir <directory>', 'where its data lives; made when it is not there', './.hearsay')
-    .option('--port <port>', 'what to listen on; 0 takes any free port', parseCount(0, 65_535), PORT_DEFAULT)
+    .description('Run a node until Ctrl-C or SIGTERM.')
+    .option('--dir <directory>', 'data directory; created if it does not exist', './.hearsay')
+    .option('--port <port>', 'port to listen on; 0 picks a free port', parseCount(0, 65_535), PORT_DEFAULT)
     .option(
       '--lan',
-      'listen to the local network, and find the other nodes of the cluster there; the first one founds it, and prints the line that joins it',
+      'listen on the local network and discover other nodes there; the first node creates the cluster and prints the command to join it',
     )
-    .option('--new', 'found a cluster, also where another one is heard')
-    .option(
-      '--join <urls...>',
-      'nodes to sync with, such as http://192.168.1.7:7717; again and again until they answer',
-    )
-    .option('--host <address>', 'where to listen (default: 127.0.0.1; with --lan or --serve: 0.0.0.0, everywhere)')
-    .option('--name <name>', 'what people call it, remembered; at first the name of the machine')
-    .option('--key-file <file>', 'the cluster key; kept in DIR/cluster.key from then on, as one in HEARSAY_KEY is')
-    .option('--ask-key', 'ask for the cluster key')
-    .option('--token-file <file>', 'the token of a leaf, which may also be in HEARSAY_TOKEN')
+    .option('--new', 'create a new cluster, even if another one is on the network')
+    .option('--join <urls...>', 'nodes to sync with, such as http://192.168.1.7:7717; retried until they respond')
+    .option('--host <address>', 'address to listen on; default: 127.0.0.1, or 0.0.0.0 with --lan or --serve')
+    .option('--name <name>', 'node name, remembered across restarts; default: the host name')
+    .option('--key-file <file>', 'file with the cluster key, or set HEARSAY_KEY; the key is saved to DIR/cluster.key')
+    .option('--ask-key', 'prompt for the cluster key')
+    .option('--token-file <file>', "file with a leaf's token; or set HEARSAY_TOKEN")
     .addOption(
-      new Option('--role <role>', 'leaf: a copy that no member waits for')
+      new Option('--role <role>', 'a leaf is a replica that members never wait for')
         .choices(['member', 'leaf'])
         .default('member'),
     )
-    .option('--prefix <prefixes...>', 'leaves: hold only keys that begin so; default: those of its token, or all')
-    .option('--address <urls...>', 'where others reach it, when its interfaces do not say so')
-    .option('--swarm', 'also find peers behind NAT, through the package hyperswarm')
+    .option(
+      '--prefix <prefixes...>',
+      "leaves only: replicate keys with these prefixes; default: the token's prefixes, or all keys",
+    )
+    .option(
+      '--address <urls...>',
+      'URLs to advertise to peers, if they differ from the addresses of the network interfaces',
+    )
+    .option('--swarm', 'also find peers behind NAT; needs the hyperswarm package')
     .addOption(
-      new Option('--pace <pace>', 'how soon silence is noticed; one choice for the whole cluster')
+      new Option('--pace <pace>', 'how quickly failures are detected; use the same pace on all nodes')
         .choices(['lan', 'fast', 'wan'])
         .default('lan'),
     )
-    .option('--tls-cert <file>', 'speak https and wss only, with this certificate (PEM)')
-    .option('--tls-key <file>', 'its key (PEM)')
-    .option(
-      '--cors <origins...>',
-      'web pages that may use its HTTP API, each with a token, such as https://app.example',
-    )
+    .option('--tls-cert <file>', 'accept only https and wss, with this certificate (PEM)')
+    .option('--tls-key <file>', "the certificate's private key (PEM)")
+    .option('--cors <origins...>', 'origins whose pages may use the HTTP API with a token, such as https://app.example')
     .option(
       '--serve <directory>',
-      'serve the web app in it, to the local network too (or see --host), and hearsay for its pages at /hearsay/index.js',
+      'serve the web app in this directory to the local network (see --host), with the browser library at /hearsay/index.js',
     )
-    .option('--qr', 'with --serve: print the invitation to the app also where no terminal is')
-    .option('--connections <number>', 'of peers at a time, up to 10000; default: 256', parseCount(1, 10_000))
+    .option('--qr', 'with --serve: print the app invitation even if the output is not a terminal')
+    .option(
+      '--connections <number>',
+      'maximum number of peer connections, up to 10000; default: 256',
+      parseCount(1, 10_000),
+    )
     .option(
       '--alone',
-      'do not wait for other members: this node is what is left of the cluster. Those that are there it joins all the same',
+      'do not wait for other members; use it if this is the last node of the cluster. It still connects to any that are reachable',
     )
-    .option('--rejoin', 'come back under a new id, after this node was removed')
-    .option('--lan-port <port>', 'look around on another UDP port than 5353', parseCount(1, 65_535))
+    .option('--rejoin', 'rejoin under a new id after this node was removed')
+    .option('--lan-port <port>', 'UDP port for LAN discovery; default: 5353', parseCount(1, 65_535))
     .addOption(
-      new Option('--durability <mode>', 'strict: a write is on disk when it is answered; relaxed: soon after')
+      new Option('--durability <mode>', 'strict: a write is on disk before it is acknowledged; relaxed: shortly after')
         .choices(['strict', 'relaxed'])
         .default('strict'),
     )
     .option(
       '--journal <entries>',
-      'keep so many values that were replaced or deleted here, for hearsay explain; default: none',
+      'keep this many replaced or deleted values for hearsay explain; default: none',
       parseCount(1, 100_000),
     )
     .addOption(
-      new Option('--log-level <level>', 'how much to tell on standard error')
+      new Option('--log-level <level>', 'minimum level to log to standard error')
         .choices(['debug', 'info', 'warn', 'error', 'silent'])
         .default('info'),
     )
-    .option('--json', 'say where it listens as one line of JSON')
+    .option('--json', 'print the listening and ready events as JSON lines')
     .addHelpText(
       'after',
       examples(
@@ -90,20 +94,20 @@ export function defineNode(program: Command): void {
 
   program
     .command('simulate')
-    .description('Run random clusters with faults in virtual time, and check that they converge.')
+    .description('Run random clusters with faults in virtual time and check that they converge.')
     .option(
       '--seed <number>',
-      'the first seed; each further run takes the next; default: random',
+      'seed of the first run, incremented for each further run; default: random',
       parseCount(0, 2 ** 31 - 1),
     )
     .option(
       '--runs <number>',
-      'how many clusters; default: 1000, or no limit with --seconds',
+      'number of runs; default: 1000, or no limit with --seconds',
       parseCount(1, 1_000_000_000),
     )
-    .option('--seconds <number>', 'stop after so much time', parseCount(1, 1_000_000))
-    .option('--profile <name>', 'one kind of clusters only; default: the seed chooses')
-    .option('--schedule <file>', 'run this schedule, as a failure printed it, and nothing else')
+    .option('--seconds <number>', 'stop after this many seconds', parseCount(1, 1_000_000))
+    .option('--profile <name>', 'simulate only this kind of cluster; default: chosen by the seed')
+    .option('--schedule <file>', 'run only this schedule, as printed by a failed run')
     .option('--json', 'print the report as one line of JSON')
     .addHelpText(
       'after',
@@ -113,7 +117,7 @@ export function defineNode(program: Command): void {
 
   program
     .command('completion')
-    .description('Print the script that lets a shell complete commands and options.')
+    .description('Print a shell completion script.')
     .addArgument(new Argument('<shell>').choices(['bash', 'zsh']))
     .addHelpText('after', examples('source <(hearsay completion bash)', 'hearsay completion zsh > ~/.zfunc/_hearsay'))
     .action(async (shell: Shell) => (await import('../commands/completion.ts')).completion(shell, program));
