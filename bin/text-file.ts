@@ -21,23 +21,39 @@ export function readText(file: string): string {
   }
 }
 
-/** Yields the lines of a file of any size, in batches. Throws `FileUnreadable` or `InvalidText`. */
-export async function* readLines(file: string, mayBeCut = false): AsyncGenerator<readonly string[], void> {
+/**
+ * Yields the lines of a file of any size, in batches. Throws `FileUnreadable` or `InvalidText`. `checkStart` receives the
+ * first chunk before it is decoded, and may throw to reject the file.
+ */
+export async function* readLines(
+  file: string,
+  mayBeCut = false,
+  checkStart: (bytes: Buffer) => void = () => {},
+): AsyncGenerator<readonly string[], void> {
   const input = file === '-' ? process.stdin : createReadStream(file, { highWaterMark: PIECE_BYTES });
   try {
-    yield* textLines(input as AsyncIterable<Uint8Array>, mayBeCut);
+    yield* textLines(checked(input as AsyncIterable<Buffer>, checkStart), mayBeCut);
   } catch (error) {
     throw (error as { syscall?: unknown }).syscall === undefined ? notText(error, file) : unreadable(file, error);
+  }
+}
+
+async function* checked(chunks: AsyncIterable<Buffer>, checkStart: (bytes: Buffer) => void): AsyncGenerator<Buffer> {
+  let isFirst = true;
+  for await (const chunk of chunks) {
+    if (isFirst) checkStart(chunk);
+    isFirst = false;
+    yield chunk;
   }
 }
 
 export const unreadable = (file: string, cause: unknown): Failure =>
   new Failure(EXIT.failed, 'FileUnreadable', `Cannot read ${file} (${(cause as Error).message}).`, { cause });
 
-/** Adds the file name and a hint to an `InvalidText` error. Returns other errors unchanged. */
+/** Adds the file name and a hint to an `InvalidText` error that has none. Returns other errors unchanged. */
 function notText(error: unknown, file: string): unknown {
-  const { code, message } = error as { code?: unknown; message: string };
-  if (code !== 'InvalidText') return error;
+  const { code, message, hint } = error as { code?: unknown; message: string; hint?: string };
+  if (code !== 'InvalidText' || hint !== undefined) return error;
   const where = file === '-' ? 'standard input' : file;
   return new Failure(EXIT.failed, 'InvalidText', `Cannot decode ${where}. ${message}`, {
     hint: 'Save it as UTF-8. To convert a file from an older Windows program: iconv -f WINDOWS-1252 -t UTF-8 FILE',

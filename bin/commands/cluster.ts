@@ -19,13 +19,23 @@ export async function members({ json, ...options }: NodeOptions): Promise<void> 
     return;
   }
   const lines = isTerminal
-    ? table(
-        ['NAME', 'ID', 'ROLE', 'STATUS', 'SEEN', 'ADDRESSES', 'INC', 'φ', 'SILENCE', 'LAG'],
-        items.map((item) => memberRow(item, SHORT)),
-      )
+    ? memberTable(items, process.stdout.columns)
     : items.map((item) => memberRow(item).join('\t'));
   for (const line of lines) await print(line);
   if (items.length === 0) note('No members yet: this node has not written anything or connected to a peer.');
+}
+
+const MEMBER_HEAD = ['NAME', 'ID', 'ROLE', 'MEMBERSHIP', 'REACHABILITY', 'ADDRESSES', 'INC', 'φ', 'SILENCE', 'LAG'];
+/** A terminal narrower than this omits the `DETAILS` columns, so that the addresses stay readable. */
+const NARROW = 95;
+const DETAILS = new Set(['INC', 'φ'].map((title) => MEMBER_HEAD.indexOf(title)));
+
+/** `columns` is the terminal's width, or 0 if it is unknown. */
+export function memberTable(items: readonly Member[], columns: number): string[] {
+  const isNarrow = columns > 0 && columns < NARROW;
+  const part = (cells: readonly string[]): string[] => cells.filter((_, i) => !(isNarrow && DETAILS.has(i)));
+  const rows = items.map((item) => part(memberRow(item, SHORT)));
+  return table(part(MEMBER_HEAD), rows, columns);
 }
 
 /** The length of a node id on a terminal. Other commands accept a prefix of this length. */

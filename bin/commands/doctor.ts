@@ -18,10 +18,10 @@ import { HearsayError, loadKey, nearby } from '../../src/index.ts';
 import { connect } from '../client.ts';
 import { keyFileOf } from '../credentials.ts';
 import { EXIT, type Failure, failureOf } from '../failure.ts';
-import { bytesText, secondsText } from '../format.ts';
+import { bytesText, offsetText } from '../format.ts';
 import { oneLine, paint, print, printJson } from '../output.ts';
 import { isLoopbackHost } from '../platform.ts';
-import { clockTroubleOf, problemsOf, SKEW_MS } from './status.ts';
+import { clockTroubleOf, problemsOf, SKEW_MS, syncText } from './status.ts';
 
 export interface DoctorOptions extends NodeOptions {
   readonly dir: string;
@@ -238,14 +238,14 @@ const refusalFinding = ({ code, message, hint }: Failure): Found =>
 
 async function checkNode(status: Status | null, url: string): Promise<Found[]> {
   if (status === null) return [await checkPort(url)];
-  const { name, node, role, listening, sync } = status;
+  const { name, node, role, listening } = status;
   const problems = problemsOf(status).map((text) => {
     const [what = '', ...todo] = text.split(/(?<=\.) (?=[A-Z])/);
     return bad(what, todo.length === 0 ? 'See: hearsay status' : todo.join(' '));
   });
   const where = listening === null ? 'does not listen' : `listens on ${listening.host}, port ${listening.port}`;
   const found = [
-    good(`${oneLine(name)} (${node.slice(0, 8)}) runs as a ${role} and ${where}. Sync: ${sync}.`),
+    good(`${oneLine(name)} (${node.slice(0, 8)}) runs as a ${role} and ${where}. Sync: ${syncText(status)}.`),
     ...problems,
   ];
   const others = status.members.filter(({ isSelf, isCurrent }) => isCurrent && !isSelf);
@@ -296,7 +296,7 @@ function checkOwnClock(status: Status | null): Found[] {
   return clockTroubleOf(status).map((text) => finding(text, USE_NTP));
 }
 
-function checkClocks(status: Status | null): Found[] {
+export function checkClocks(status: Status | null): Found[] {
   if (status === null) return [skipped('No node is running, so wall clocks cannot be compared.')];
   const skews = status.links.flatMap(({ name, clockSkewMs }) => (clockSkewMs === null ? [] : [{ name, clockSkewMs }]));
   if (skews.length === 0) return [skipped('No peer is connected, so wall clocks cannot be compared.')];
@@ -308,7 +308,7 @@ function checkClocks(status: Status | null): Found[] {
         `${skews.length === 1 ? 'The wall clock of 1 connected node is' : `The wall clocks of ${skews.length} connected nodes are`} within ${Math.ceil(most)} ms of this node's.`,
       ),
     ];
-  const text = `Wall clocks are up to ${secondsText(most / 1_000)} apart, so the wrong concurrent write may win.`;
+  const text = `Wall clocks are up to ${offsetText(most)} apart, so the wrong concurrent write may win.`;
   return [bad(text, USE_NTP)];
 }
 

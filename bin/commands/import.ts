@@ -13,7 +13,7 @@ import { stat } from 'node:fs/promises';
 import { parseJson } from '../../src/client/index.ts';
 import { jsonText } from '../controls.ts';
 import { EXIT, Failure, failureOf } from '../failure.ts';
-import { bytesText } from '../format.ts';
+import { bytesText, shellWord } from '../format.ts';
 import { cutLine, note, printJson } from '../output.ts';
 import { Progress } from '../progress.ts';
 import { sourceOf, type NodeOptions } from '../source.ts';
@@ -96,7 +96,7 @@ export async function importValues(file: string, { json, skip = 0, ...options }:
   };
   process.once('SIGINT', interrupt);
   try {
-    for await (const lines of readLines(file, true)) {
+    for await (const lines of linesOf(file)) {
       for (const line of lines) {
         lineCount++;
         bytes += Buffer.byteLength(line) + 1;
@@ -137,6 +137,19 @@ export async function importValues(file: string, { json, skip = 0, ...options }:
     note('The file may be incomplete: it has no end line, or its end line counts a different number of items.');
 }
 
+/** The first line of a backup, as src/backup/format.ts writes it. */
+const BACKUP_START = /^hearsay backup \d+\n/;
+
+/** Reads the lines to import. A backup is binary, so without this check it would be reported as wrongly encoded text. */
+const linesOf = (file: string): AsyncGenerator<readonly string[], void> =>
+  readLines(file, true, (bytes) => {
+    if (!BACKUP_START.test(bytes.toString('latin1', 0, 32))) return;
+    const [name, argument] = file === '-' ? ['Standard input', 'FILE'] : [file, shellWord(file)];
+    throw new Failure(EXIT.failed, 'InvalidText', `${name} is a backup, not an export.`, {
+      hint: `Restore it into a new data directory: hearsay restore ${argument} --dir DIR`,
+    });
+  });
+
 /** Returns null for a pipe or a device, which can be read only once. */
 async function sizeOf(file: string): Promise<number | null> {
   try {
@@ -150,7 +163,7 @@ async function sizeOf(file: string): Promise<number | null> {
 /** Scans the file and throws if it has a wrong encoding or an inexact number. */
 async function checkLines(file: string, skip: number): Promise<void> {
   let at = 0;
-  for await (const lines of readLines(file, true)) {
+  for await (const lines of linesOf(file)) {
     for (const line of lines) {
       if (++at <= skip) continue;
       try {

@@ -5,7 +5,7 @@
  */
 import { stripVTControlCharacters } from 'node:util';
 import type { Link, Member, Status, Target } from '../../src/client/index.ts';
-import { equalText, lagText, namesOf, sentence, trafficText } from '../format.ts';
+import { equalText, lagText, namesOf, offsetText, sentence, trafficText } from '../format.ts';
 import { isTerminal, oneLine, paint, print, printJson, table } from '../output.ts';
 import { sourceOf, type NodeOptions } from '../source.ts';
 
@@ -84,7 +84,7 @@ function factsOf(status: Status): (readonly [string, string])[] {
     ['cluster', status.cluster ?? 'none yet: it joins the cluster of the first node it connects to'],
     ['data', `${storage.kind}${storage.dir === null ? '' : ` in ${oneLine(storage.dir)}`}`],
     ['contents', `${status.fingerprint} (fingerprint: the same on nodes that are in sync)`],
-    ...(status.sync === null ? [] : [['sync', syncText(status)] as const]),
+    ...(status.sync === null ? [] : [['sync', syncText(status) + readinessText(status)] as const]),
     // A data directory has no information about connections or the node's key.
     ...(status.state === 'read-only'
       ? []
@@ -95,8 +95,31 @@ function factsOf(status: Status): (readonly [string, string])[] {
   ];
 }
 
-const syncText = ({ sync, isReady }: Status): string =>
-  `${sync}${isReady ? '' : '; not ready: no member has responded since the node started'}`;
+const readinessText = ({ isReady }: Status): string =>
+  isReady ? '' : '; not ready: no member has responded since the node started';
+
+/**
+ * Describes the sync state. The JSON value is also 'catching up' when the node lacks nothing and only waits for another member,
+ * such as one that has died and is not yet marked down. In that case the text names the member instead.
+ */
+export function syncText({ sync, role, links, members }: Status): string {
+  if (sync === 'cut off') return 'cut off: no member is connected';
+  if (sync !== 'catching up') return sync ?? 'unknown';
+  const connected = links.filter((link) => link.role === 'member' && ['equal', 'syncing'].includes(link.state));
+  if (connected.some(({ state, eventsToReceive }) => state !== 'equal' && eventsToReceive !== 0)) return sync;
+  const reasons = othersOf(members).flatMap(({ node, name, peer }) => {
+    const link = connected.find((each) => each.node === node);
+    if (link !== undefined) return (link.eventsToSend ?? 0) > 0 ? [`${oneLine(name)} is behind`] : [];
+    // A leaf needs only one link, and no node waits for a member that is down.
+    return role === 'leaf' || peer?.state === 'down' ? [] : [`${oneLine(name)} is not connected`];
+  });
+  if (reasons.length === 0) return sync;
+  const more = reasons.length > REASONS_MAX ? `, and ${reasons.length - REASONS_MAX} more` : '';
+  return `up to date with connected members; ${reasons.slice(0, REASONS_MAX).join(', ')}${more}`;
+}
+
+/** The number of members that the sync line names. The table below it lists the others. */
+const REASONS_MAX = 3;
 
 const selfText = (self: Member | undefined): string =>
   self === undefined || self.status === 'up' || self.role === 'leaf' ? '' : `, ${self.status}`;
@@ -168,17 +191,6 @@ export function clockTroubleOf({ clockTrouble }: Status): string[] {
   }
 }
 
-const UNITS = [
-  ['years', 365.25 * 86_400_000],
-  ['days', 86_400_000],
-  ['hours', 3_600_000],
-] as const;
-
-function offsetText(ms: number): string {
-  const [unit, unitMs] = UNITS.find(([, each]) => ms >= 2 * each) ?? ['s', 1_000];
-  return `${(ms / unitMs).toFixed(1)} ${unit}`;
-}
-
 function blockers({ blockedBy, members }: Status): string {
   const names = namesOf(members);
   return blockedBy.map((node) => oneLine(names.get(node) ?? node)).join(', ');
@@ -214,7 +226,7 @@ function heardText(sightings: readonly { readonly isOurs: boolean }[]): string {
   return `found ${ours} of this cluster${others === 0 ? '' : `, ${others} of other clusters`}`;
 }
 
-const MEMBER_HEAD = ['MEMBER', 'STATUS', 'SEEN', 'LINK', 'LAG', 'EQUAL', 'TRAFFIC', 'WHY'];
+const MEMBER_HEAD = ['MEMBER', 'MEMBERSHIP', 'REACHABILITY', 'LINK', 'LAG', 'EQUAL', 'TRAFFIC', 'WHY'];
 
 function memberRow({ node, name, status, peer }: Member, names: ReadonlyMap<string, string>): string[] {
   return [

@@ -12,7 +12,7 @@ import { EXIT, Failure, failureOf } from '../failure.ts';
 import { bytesText, countText, equalText, lagText, phiText, secondsText, sentence } from '../format.ts';
 import { cutLine, isTerminal, oneLine, paint, printJson, table } from '../output.ts';
 import { sourceOf, type NodeOptions } from '../source.ts';
-import { clockTroubleOf, othersOf, problemsOf } from './status.ts';
+import { clockTroubleOf, othersOf, problemsOf, syncText } from './status.ts';
 
 export interface TopOptions extends NodeOptions {
   /** Milliseconds between samples. */
@@ -299,11 +299,17 @@ export class View {
 }
 
 function factLines({ status, totals }: Look): string[] {
-  const { node, role, sync, isReady, links, storage, fingerprint } = status;
+  const { node, role, isReady, links, storage, fingerprint } = status;
   const equal = links.filter(({ state }) => state === 'equal').length;
   const events = totals.get('hearsay_events');
   return [
-    [node.slice(0, 8), role, sync, isReady ? 'ready' : 'not ready', `contents ${fingerprint.slice(0, 8)}`].join('  '),
+    [
+      node.slice(0, 8),
+      role,
+      syncText(status),
+      isReady ? 'ready' : 'not ready',
+      `contents ${fingerprint.slice(0, 8)}`,
+    ].join('  '),
     [
       `links ${links.length}, ${equal} equal`,
       ...(events === undefined ? [] : [`events ${countText(events)}`]),
@@ -329,10 +335,10 @@ const rateLines = (rates: Rates): string[] => [
   ].join('  '),
 ];
 
-const HEAD = ['MEMBER', 'STATUS', 'SEEN', 'φ', 'SILENCE', 'LINK', 'LAG', 'EQUAL', 'WHY'];
+const HEAD = ['MEMBER', 'MEMBERSHIP', 'REACHABILITY', 'φ', 'SILENCE', 'LINK', 'LAG', 'EQUAL', 'WHY'];
 
 const NARROW = 70;
-const NARROW_COLUMNS = new Set(['MEMBER', 'SEEN', 'LAG', 'EQUAL'].map((title) => HEAD.indexOf(title)));
+const NARROW_COLUMNS = new Set(['MEMBER', 'REACHABILITY', 'LAG', 'EQUAL'].map((title) => HEAD.indexOf(title)));
 
 function row({ name, status, peer }: Member): string[] {
   return [

@@ -66,10 +66,7 @@ export function defineData(program: Command): void {
     ),
   )
     .option('--all-versions', 'print all concurrent values with their writer and time, the winner first')
-    .option(
-      'print whether the set contains this element; exit code 1 if it does not',
-      'print whether the set has this element; exit code 1 when not',
-    )
+    .option('--has <element>', 'print whether the set contains this element; exit code 1 if it does not')
     .option('--string', 'treat the element as a string, even if it is valid JSON')
     .addHelpText(
       'after',
