@@ -1,6 +1,6 @@
 /**
- * Those who wait for other nodes at a simulated one: for quorums, and for a session that goes on elsewhere. What they are told is
- * checked against what is on the disks (quorums.ts, sessions.ts).
+ * Simulated clients that wait for other nodes: for a quorum, or for a replica to catch up with a session. Their results
+ * are checked against the disks (quorums.ts, sessions.ts).
  */
 import type { Outcome } from '../protocol/terms.ts';
 import type { Dot } from '../../crdts/dot.ts';
@@ -18,7 +18,7 @@ import { Sessions } from './sessions.ts';
 import type { SimulatedNode } from './simulated-node.ts';
 import type { Writes } from './writes.ts';
 
-/** How long a quorum is waited for. */
+/** The timeout for a quorum. */
 const QUORUM_MS = 400;
 
 /** 0 stands for a majority. */
@@ -56,7 +56,7 @@ export class Clients {
       replacersOf: ({ actor, n }) => oracle.replacersOf(dotId(actor, n)),
     });
     this.#sessions = new Sessions({
-      // Two that were put back may meet each other, and find nothing missing.
+      // Two restored nodes may sync only with each other and not notice what they both lost.
       isPromised: () => disasters.goneBackCount < 2 && !disasters.hasRotted && !disasters.hasCloned,
       isExcused: (path) => oracle.isExcused(path),
       nameOf: ({ actor, n }) => oracle.nameOf(dotId(actor, n)),
@@ -65,11 +65,11 @@ export class Clients {
     });
   }
 
-  /** `copies`: 0 for a majority. */
+  /** Writes and waits for `copies` members. 0 means a majority. */
   write(node: SimulatedNode, edits: readonly Edit[], copies: number): boolean {
     const { core } = node;
     const dots = this.#writes.write(node, edits);
-    // An edit that decided for nothing has no dot, and which one that was cannot be seen here.
+    // An edit that changed nothing has no dot, and then dots cannot be matched to edits.
     if (core === null || node.core !== core || dots.length === 0 || dots.length < edits.length) return false;
     const written = dots.map((dot, i) => ({ ...dot, path: (edits[i] as Edit).path }));
     const request = this.#processes.call(node, (now) =>
@@ -91,7 +91,7 @@ export class Clients {
     return true;
   }
 
-  /** Somebody who has read all there is at `from` goes on at `to`. */
+  /** Moves a session that has read everything on `from` to `to`. */
   carrySession(from: SimulatedNode, to: SimulatedNode): boolean {
     if (from === to || from.core === null || to.core === null) return false;
     if (this.#processes.isPaused(from) || this.#processes.isPaused(to)) return false;
@@ -105,20 +105,20 @@ export class Clients {
     return true;
   }
 
-  /** What somebody waited for has come, or not in time. */
+  /** Checks the outcome of a request that succeeded or timed out. */
   outcome(node: SimulatedNode, outcome: Outcome): void {
     const { disk, interests, name } = node;
     if (!this.#sessions.outcome(name, outcome, (path) => isPathHeld(interests, path), disk))
       this.#quorums.outcome(name, outcome, this.#membership.membersFor(node), disk);
   }
 
-  /** The process is gone, and those who waited there with it. */
+  /** Forgets the pending requests of a process that has ended. */
   ended({ name }: SimulatedNode): void {
     this.#quorums.ended(name);
     this.#sessions.ended(name);
   }
 
-  /** How often what they asked for came. */
+  /** How often requests succeeded and failed. */
   get counts(): readonly (readonly [string, number])[] {
     return [...this.#quorums.counts, ...this.#sessions.counts];
   }

@@ -1,14 +1,14 @@
 /**
- * A cluster in a box: replicas, their disks and the network between them, under one virtual clock. A second "node.ts".
+ * A simulated cluster: replicas, their disks and the network, in virtual time. It takes the place of src/node/node.ts.
  *
- * The replica here is the real one, and so is every byte that goes between two of them; only time, luck, disk and network
- * are made up. Nothing happens but by a call, so that a cluster does the same thing whenever it is asked the same way.
+ * The replicas and the bytes that they exchange are real. Only time, randomness, disks and the network are simulated.
+ * Everything happens inside a call, so the same calls always give the same result.
  *
- * Time stands still unless `run` lets it pass, and then jumps from one thing that happens to the next: a message arrives, a
- * replica's timer is due, a batch is closed, a batch becomes durable.
+ * Time advances only in `run`, and jumps from one occurrence to the next: a message arrives, a timer fires, a batch is
+ * closed, or a batch becomes durable.
  *
- * This file has the time and the connections. What else can be done to a cluster is in its parts: its `processes` and their
- * `disasters`, the `ways` between nodes, the `membership`, the `writes`, and the `clients` who wait for others.
+ * This file handles time and connections. The rest is delegated to `processes`, `disasters`, `ways`, `membership`,
+ * `writes` and `clients`.
  */
 import type { Effect, LinkId, Pace } from '../protocol/terms.ts';
 import { type DetectorOptions, detectorOptions } from '../cluster/detector.ts';
@@ -27,31 +27,35 @@ import { describeMessage } from './wire.ts';
 import { Witnesses } from './witnesses.ts';
 import { Writes } from './writes.ts';
 
-/** More than this in flight on one connection means that a window is not kept: 256 KiB of messages, and as much of parts. */
+/**
+ * More bytes in flight on one connection violate the flow-control window: 256 KiB of messages plus 256 KiB of parts.
+ */
 const FLIGHT_BYTES_MAX = (2 * 256 + 64) * 1024;
 const MESSAGE_BYTES_MAX = 64 * 1024;
 
-/** So seldom that most schedules have none before their end, and nobody is suspected in them. */
+/** Long enough that most schedules end before the first heartbeat, so that no node becomes suspect. */
 const HEARTBEAT_S = 5;
 
-/** Links are closed with these only when somebody lies. */
+/** Close codes that only a dishonest peer should cause. */
 const SUSPICIONS: ReadonlySet<string> = new Set(['NotPermitted', 'NotAsProven', 'OutsideGrant']);
 
-/** A schedule makes some hundred things happen, a few thousand at most; replicas that never rest do more. */
+/**
+ * A schedule normally has a few hundred to a few thousand occurrences. More means that the replicas never become idle.
+ */
 const HAPPENINGS_MAX = 40_000;
-/** Of more nodes than this each has its share of them. */
+/** Above this number of nodes, `HAPPENINGS_MAX` scales with the cluster's size. */
 const NODES_FEW = 8;
 
 export interface ClusterOptions extends ProcessesOptions, WaysOptions {
   readonly detector?: Partial<DetectorOptions>;
-  /** How long after a connection is gone one of its ends dials again; null: never. */
+  /** The delay before a closed connection is redialled. Null means never. */
   readonly redialMs: number | null;
-  /** So often all members dial those that they have no link with; absent: never. */
+  /** How often members dial the members that they have no link with. Default: never. */
   readonly dialMs?: number;
   readonly isTraced?: boolean;
-  /** Told the story, a line at a time. */
+  /** Receives the trace, one line at a time. */
   readonly tell?: ((line: string) => void) | undefined;
-  /** With `tell`: every message as it arrives, too. */
+  /** With `tell`, also trace every delivered message. */
   readonly isTellingAll?: boolean;
 }
 
@@ -123,7 +127,7 @@ export class Cluster {
     return this.#bytes;
   }
 
-  /** Messages and ends of connections that have arrived. */
+  /** The number of messages and connection closes delivered. */
   get deliveredCount(): number {
     return this.#delivered;
   }
@@ -132,7 +136,7 @@ export class Cluster {
     return this.#messages;
   }
 
-  /** How often what happened, over all runs of all replicas, and of all who waited. Asked once, at the end. */
+  /** Returns the counts of all replica runs and clients. Call it only once, at the end. */
   collectCounts(): ReadonlyMap<string, number> {
     this.processes.collect(this.clients.counts);
     this.processes.collectAll();
@@ -149,19 +153,19 @@ export class Cluster {
     this.processes.nowMs = Math.max(this.nowMs, atMs);
   }
 
-  /** Lets `ms` pass. */
+  /** Advances virtual time by `ms`. */
   run(ms: number): void {
     const endMs = this.nowMs + ms;
     while (this.#step(endMs));
     this.processes.nowMs = endMs;
   }
 
-  /** Lets happen what happens next, however far away; false when nothing ever does. */
+  /** Advances to the next occurrence, however far away. Returns false if there is none. */
   runToNext(): boolean {
     return this.#step(Number.MAX_SAFE_INTEGER);
   }
 
-  /** The next thing that happens, if it does so by `endMs`; false when nothing does. */
+  /** Runs the next occurrence. Returns false if none is due by `endMs`. */
   #step(endMs: number): boolean {
     let atMs = endMs;
     let direction: Direction | null = null;
@@ -179,7 +183,7 @@ export class Cluster {
     for (const each of this.nodes) {
       const dueMs = Math.min(each.tickAtMs, each.batchCloseAtMs, each.syncAtMs);
       const wakeMs = Math.max(dueMs, each.pausedUntilMs);
-      // After a pause the late timer comes before the messages that wait, which is the less favourable order.
+      // After a pause, the overdue timer fires before the waiting messages, which is the less favourable order.
       const isFirst = node === null && (direction === null || dueMs < wakeMs);
       if (wakeMs < atMs || (wakeMs === atMs && isFirst)) {
         atMs = wakeMs;
@@ -196,14 +200,14 @@ export class Cluster {
     if (redial !== undefined && redial.atMs <= atMs) return this.#redial(redial.atMs);
     if (direction === null && node === null) return false;
     const most = HAPPENINGS_MAX * Math.max(1, this.nodes.length / NODES_FEW);
-    if (++this.#happenings > most) failure('Restless', `${most} things happened and there is no end of it`);
+    if (++this.#happenings > most) failure('Restless', `The cluster is still busy after ${most} messages and timers.`);
     this.#passTo(atMs);
     if (node === null) this.deliver(direction as Direction);
     else this.processes.wake(node);
     return true;
   }
 
-  /** True when nothing is under way, to be written or to become durable: only time can bring anything new. */
+  /** True if no message, redial or batch is pending, so that only a timer can cause further activity. */
   get isCalm(): boolean {
     return (
       this.#redials.length === 0 &&
@@ -214,7 +218,7 @@ export class Cluster {
     );
   }
 
-  // ---------------------------------------------------------------- what replicas want done
+  // ---------------------------------------------------------------- replica effects
 
   #carryOut(node: SimulatedNode, effect: Effect): void {
     switch (effect.type) {
@@ -224,7 +228,7 @@ export class Cluster {
         const end = this.network.end(effect.link);
         this.tell?.(`   ${node.name} closes its link: ${effect.code}, ${effect.reason}`);
         if (SUSPICIONS.has(effect.code) && !this.disasters.hasForged && !this.disasters.hasCloned)
-          failure('Wronged', `${node.name} takes an honest node for a false one: ${effect.code}, ${effect.reason}`);
+          failure('Wronged', `${node.name} rejected an honest node: ${effect.code}, ${effect.reason}`);
         if (end?.isOpen) this.#closed(end);
         return;
       }
@@ -235,15 +239,15 @@ export class Cluster {
         node.hasLeft = true;
         return;
       case 'removed':
-        this.tell?.(`   ${node.name} has removed all of that`);
+        this.tell?.(`   ${node.name} has finished a removal`);
         return this.writes.emptied(node, effect.removed);
       case 'identified':
       case 'traced':
       case 'presence':
         return;
       case 'verdict':
-        this.tell?.(`   ${node.name} holds ${this.#nameOf(effect.node)} for ${effect.state}: ${effect.reason}`);
-        // Where nobody dials, those who lost each other do not meet again.
+        this.tell?.(`   ${node.name} marks ${this.#nameOf(effect.node)} as ${effect.state}: ${effect.reason}`);
+        // Without dialling, disconnected nodes never reconnect, so marking them down is correct.
         if (effect.state === 'down' && this.#options.dialMs !== undefined)
           this.#witnesses.checkDown(node, effect.node, effect.reason);
         return;
@@ -260,16 +264,15 @@ export class Cluster {
 
   #send({ index, name }: SimulatedNode, link: LinkId, bytes: Uint8Array): void {
     const end = this.network.end(link);
-    if (end === undefined || end.node !== index)
-      return failure('WrongLink', `${name} sends on a link that is not its own`);
+    if (end === undefined || end.node !== index) return failure('WrongLink', `${name} sent on another node's link.`);
     if (!end.isOpen) return;
     this.#bytes += bytes.length;
     this.#messages++;
     this.ways.send(end.out, bytes, this.nowMs);
     if (bytes.length > MESSAGE_BYTES_MAX)
-      failure('MessageTooLong', `${name} sends ${bytes.length} bytes in one message`);
+      failure('MessageTooLong', `${name} sent ${bytes.length} bytes in one message.`);
     if (end.out.byteCount > FLIGHT_BYTES_MAX)
-      failure('WindowNotKept', `${name} has ${end.out.byteCount} bytes under way on one link`);
+      failure('WindowNotKept', `${name} has ${end.out.byteCount} bytes in flight on one link.`);
   }
 
   // ---------------------------------------------------------------- connections
@@ -290,7 +293,7 @@ export class Cluster {
     this.processes.after(node);
   }
 
-  /** The first message under way is delivered, now. */
+  /** Delivers the first message in flight now. */
   deliver(direction: Direction): void {
     const end = this.network.receiver(direction);
     const bytes = direction.shift();
@@ -311,11 +314,11 @@ export class Cluster {
 
   #tellMessage({ connection, from, to }: Direction, bytes: Uint8Array | null): void {
     const name = (index: number): string => (this.nodes[index] as SimulatedNode).name;
-    const what = bytes === null ? 'the end' : describeMessage(bytes, this.oracle);
+    const what = bytes === null ? 'connection closed' : describeMessage(bytes, this.oracle);
     this.tell?.(`      ${this.nowMs.toFixed(0)} ms: ${name(from)} → ${name(to)} (${connection}) ${what}`);
   }
 
-  /** The node at `end` notices that its connection is gone; the other end does later, behind what is under way. */
+  /** The node at `end` loses its connection now. The other end notices after the messages in flight. */
   drop(end: End): void {
     const node = this.nodes[end.node] as SimulatedNode;
     const { core } = node;
@@ -327,7 +330,7 @@ export class Cluster {
     this.processes.after(node);
   }
 
-  /** One end is closed, by the replica there or for it. */
+  /** Closes one end and schedules the redial. */
   #closed(end: End): void {
     this.network.close(end, this.nowMs);
     const { redialMs } = this.#options;
@@ -342,7 +345,7 @@ export class Cluster {
     return true;
   }
 
-  /** With a process all of its connections end, and nobody there waits any more. */
+  /** Closes all connections of a process that has ended, and drops its pending client requests. */
   #ended(node: SimulatedNode): void {
     this.clients.ended(node);
     for (const { ends } of this.network.connections) {
@@ -372,7 +375,7 @@ export class Cluster {
     this.processes.after(node);
   }
 
-  /** Nothing is held any more, and nobody stands still. What is under way arrives now, and from now on everything at once. */
+  /** Releases all held messages and resumes all processes. From now on, messages arrive without delay. */
   endFaults(): void {
     this.#dialAtMs = Number.POSITIVE_INFINITY;
     for (const node of this.nodes) this.processes.resume(node);
@@ -381,7 +384,7 @@ export class Cluster {
   }
 }
 
-/** As a sealed link does, with a token for just what the leaf holds. */
+/** Returns the identity that an encrypted link would prove. A leaf's token covers only the prefixes it has held. */
 function provenBy({ core, role, index, granted, isEphemeral }: SimulatedNode): Proven {
   const { node } = core as ReplicaCore;
   if (role === 'member') return { node, role };

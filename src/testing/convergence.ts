@@ -1,5 +1,5 @@
 /**
- * For app authors: does what I do with the store converge, whatever the network, the disks and the clocks do?
+ * For app authors: tests that an app's use of the store converges despite network, disk and wall-clock faults.
  *
  *     testConvergence({
  *       actions: {
@@ -11,13 +11,13 @@
  *       invariant: ({ score }) => score >= 0 || 'a score is never negative',
  *     });
  *
- * Each run makes a few simulated replicas, has them take the actions in random order while connections break, messages
- * are late, nodes crash and clocks jump, then lets everything heal, and checks that all replicas read the same and that
- * the invariant holds. Nothing here is mocked but time, network and disk: it is the real store. Of a run that fails, steps
- * are left out as long as it still fails, and the story tells the rest.
+ * Each run creates a few simulated replicas and runs the actions on them in random order, while connections break,
+ * messages are delayed, nodes crash and wall clocks jump. It then heals all faults and checks that all replicas read
+ * the same value and that the invariant holds. The store is real; only time, the network and disks are simulated. A
+ * failing run is shrunk to as few steps as possible, and the error lists them.
  *
- * It cannot find that two things which are each right do not go together in the eyes of a user: that is what the
- * invariant is for.
+ * Replicas can converge on a state that is wrong for the app, such as two valid writes that conflict. Only the
+ * invariant can detect that.
  */
 import { isCorruptionError } from '../../crdts/engine.ts';
 import { HearsayError } from '../../crdts/error.ts';
@@ -38,37 +38,37 @@ import type { SimulatedNode } from './simulated-node.ts';
 import { SimulatedStore } from './simulated-store.ts';
 
 /**
- * The store as an action sees it: one simulated replica, with handles and batches. Writes are done when they return. What an
- * app's own functions take is `AppStore`: this one, and that of `open`.
+ * The store that an action receives: one simulated replica with handles and batches. Writes are synchronous. Declare an
+ * app's own functions with `AppStore`, which fits both this store and the one from `open`.
  */
 export type TestStore = AppStore<void>;
 
 /**
- * One thing that your app does, synchronously. All luck must come from `random`, or a failure cannot be repeated. What it
- * returns is passed over.
+ * One synchronous operation of your app. Take all randomness from `random`, or failures cannot be reproduced. The
+ * return value is ignored.
  */
 export type Action = (store: TestStore, random: Random) => unknown;
 
 export interface ConvergenceOptions<T extends Storable<T>> {
-  /** By name, for the story of a failure. */
+  /** The actions by name. The names appear in the trace of a failure. */
   readonly actions: Readonly<Record<string, Action>>;
-  /** What your app reads. Compared by its canonical encoding, so it has to be a value that the store could hold. */
+  /** Reads your app's state. Results are compared by their canonical encoding, so they must be storable values. */
   readonly read: (store: TestStore) => T;
-  /** Checked on what the replicas agree on; return false, or better a text, when it does not hold. */
+  /** Checks the converged value. If the invariant is violated, return false or, better, a message. */
   readonly invariant?: ((value: T) => boolean | string | undefined) | undefined;
-  /** 1–8; default 3. */
+  /** The number of replicas, from 1 to 8. Default: 3. */
   readonly replicas?: number | undefined;
-  /** Random histories to try; default 200: a few seconds. */
+  /** The number of random histories to try. Default: 200, which takes a few seconds. */
   readonly runs?: number | undefined;
-  /** Default: a new one each time; give the one of a failure to see it again. */
+  /** Pass the seed of a failure to reproduce it. Default: random. */
   readonly seed?: number | undefined;
-  /** Which faults there are; default `mixed`. */
+  /** Selects the kinds of faults. Default: `mixed`. */
   readonly profile?: ProfileName | undefined;
 }
 
 const RUNS = 200;
 
-/** Runs for shrinking at most: about a second. */
+/** The maximum number of runs spent on shrinking, which take about a second. */
 const TRIES_MAX = 500;
 
 const OPTIONS: ReadonlySet<string> = new Set<keyof ConvergenceOptions<Value>>([
@@ -85,27 +85,33 @@ const refuse = (isWrong: boolean, text: string): void => {
   if (isWrong) throw new HearsayError('InvalidOption', text);
 };
 
-/** A test that tests nothing does not pass. */
+/** Rejects invalid options, so that a test cannot pass without testing anything. */
 function checkOptions<T extends Storable<T>>(
   options: ConvergenceOptions<T>,
   { runs, seed, replicas, profile }: Drawn,
 ): void {
   const { actions, read, invariant } = options;
   const unknown = Object.keys(options).find((name) => !OPTIONS.has(name));
-  refuse(unknown !== undefined, `testConvergence has no option ${unknown}: ${[...OPTIONS].join(', ')}`);
-  refuse(!Number.isInteger(runs) || runs < 1, `testConvergence takes at least one run, not ${runs}`);
+  refuse(
+    unknown !== undefined,
+    `testConvergence has no option ${unknown}. Its options are ${[...OPTIONS].join(', ')}.`,
+  );
+  refuse(!Number.isInteger(runs) || runs < 1, `testConvergence needs at least one run, not ${runs}.`);
   refuse(
     !Number.isInteger(replicas) || replicas < 1 || replicas > 8,
-    `testConvergence takes 1 to 8 replicas, not ${replicas}`,
+    `testConvergence needs 1 to 8 replicas, not ${replicas}.`,
   );
-  refuse(!Number.isSafeInteger(seed), `the seed is a whole number, not the ${typeof seed} ${String(seed)}`);
-  refuse(!Object.hasOwn(PROFILES, profile), `there is no profile ${profile}: ${Object.keys(PROFILES).join(', ')}`);
-  refuse(Object.keys(actions ?? {}).length === 0, 'testConvergence needs at least one action');
+  refuse(!Number.isSafeInteger(seed), `The seed must be an integer, not the ${typeof seed} ${String(seed)}.`);
+  refuse(
+    !Object.hasOwn(PROFILES, profile),
+    `Unknown profile ${profile}. Choose one of ${Object.keys(PROFILES).join(', ')}.`,
+  );
+  refuse(Object.keys(actions ?? {}).length === 0, 'testConvergence needs at least one action.');
   for (const [name, given] of Object.entries({ ...actions, read, invariant: invariant ?? read }))
-    refuse(typeof given !== 'function', `\`${name}\` is a function`);
+    refuse(typeof given !== 'function', `\`${name}\` must be a function.`);
 }
 
-/** What is drawn, or chosen, for all runs. */
+/** The options for all runs, with defaults applied. */
 interface Drawn {
   readonly runs: number;
   readonly seed: number;
@@ -114,8 +120,9 @@ interface Drawn {
 }
 
 /**
- * Throws `NotConverged` with the seed and the story of the first run that fails. What an action, `read` or the invariant throws is thrown on, with
- * the same in its message. Returns how many were tried.
+ * Runs the test and returns the number of runs and the first seed. Throws `NotConverged` with the seed and the trace of
+ * the first failing run. An error from an action, `read` or the invariant is rethrown, with the seed and the trace
+ * added to its message.
  */
 export function testConvergence<T extends Storable<T>>(options: ConvergenceOptions<T>): { runs: number; seed: number } {
   const { runs = RUNS, seed = Math.floor(Math.random() * 2 ** 31), replicas = 3, profile = 'mixed' } = options;
@@ -133,7 +140,7 @@ export function testConvergence<T extends Storable<T>>(options: ConvergenceOptio
   return { runs, seed };
 }
 
-/** The code of what the app's own functions throw. */
+/** The failure code for errors thrown by the app's functions. */
 const THROWN = 'Thrown';
 
 /** Calls a function of the app. */
@@ -145,12 +152,12 @@ function ofApp<Result>(call: () => Result): Result {
   }
 }
 
-/** The same error, which says more: whoever catches it knows it by its class. */
+/** Replaces the error's message in place, so that callers can still catch it by its class. */
 function withMessage(error: unknown, text: string): unknown {
   if (!(error instanceof Error)) return error;
   const { message, stack } = error;
   Object.defineProperty(error, 'message', { value: text, configurable: true, writable: true });
-  // It begins with the message as it was.
+  // The stack starts with the old message.
   if (stack !== undefined) error.stack = stack.replace(message, () => text);
   return error;
 }
@@ -162,13 +169,13 @@ function storyOf<T extends Storable<T>>(
 ): string {
   const stillFails = (candidate: Schedule): boolean => {
     const failed = runOnce(candidate, options);
-    // Fewer steps may lead an action to where it was never meant to be, and it throws something else.
+    // With fewer steps, an action may reach an unexpected state and throw a different error.
     return failed?.code === found.code && (found.code !== THROWN || isAlike(failed.cause, found.cause));
   };
   const isRepeatable = stillFails(schedule);
   const shrunk = isRepeatable ? shrink(schedule, stillFails, TRIES_MAX) : schedule;
   const story: string[] = [];
-  // Indented lines are about events, which an app knows nothing of.
+  // Indented lines describe internal events, which mean nothing to an app.
   const tell = (line: string): unknown => line.startsWith(' ') || story.push(`  ${line}`);
   const last = runOnce(shrunk, options, tell) ?? found;
   const { seed } = schedule;
@@ -176,21 +183,22 @@ function storyOf<T extends Storable<T>>(
     `${last.message} (seed ${seed})`,
     ...story,
     isRepeatable
-      ? `again: testConvergence({ seed: ${seed}, runs: 1, … })`
-      : 'It did not fail again with the same seed: all luck must come from `random`, and nothing may be kept between runs.',
+      ? `To reproduce: testConvergence({ seed: ${seed}, runs: 1, … })`
+      : 'It did not fail again with the same seed. Take all randomness from `random`, and keep no state between runs.',
   ];
   return text.join('\n');
 }
 
-/** Two errors that say the same, whatever their numbers. */
+/** Whether two errors have the same first line, ignoring numbers. */
 function isAlike(one: unknown, other: unknown): boolean {
   const [a, b] = [one, other].map((error) => String(error).replace(/\d+/g, '').split('\n')[0]);
   return a === b;
 }
 
 /**
- * A random schedule of which every write is an action of the app: one operation with the action's name, and a number that its
- * luck comes from. So an action does the same whatever is left out around it. Leaves hold parts, which the app knows nothing of.
+ * Generates a random schedule in which every write stands for an app action. The write's operation holds the action's
+ * name and its own seed, so the action gets the same random numbers when other steps are removed. There are no leaves,
+ * because the app does not expect partial replicas.
  */
 function scheduleFor(seed: number, replicas: number, profile: ProfileName, names: readonly string[]): Schedule {
   const { steps, ...rest } = randomSchedule(seed, profile, replicas);
@@ -214,7 +222,7 @@ function scheduleFor(seed: number, replicas: number, profile: ProfileName, names
   return { ...rest, steps: actions };
 }
 
-/** What went wrong; null: nothing. */
+/** Returns the failure, or null if the run passed. */
 function runOnce<T extends Storable<T>>(
   schedule: Schedule,
   options: ConvergenceOptions<T>,
@@ -243,7 +251,7 @@ function act<T extends Storable<T>>(
   try {
     ofApp(() => (actions[action.at] as Action)(store, new Random(Number(action.element))));
   } catch (error) {
-    // Whoever reads or writes a damaged record is told so, and does it another time.
+    // Reading or writing a corrupt record is expected to throw. An app would retry later.
     if (!cluster.disasters.hasRotted || !isCorruptionError((error as SimulationFailure).cause)) throw error;
   } finally {
     const written = [...store.end()].map(placeText).join(', ') || 'nothing';
@@ -251,7 +259,7 @@ function act<T extends Storable<T>>(
   }
 }
 
-/** A record as the app names it: `set seats "ann"`, `register user:1.name`. */
+/** Names a record in the app's terms: `set seats "ann"`, `register user:1.name`. */
 function placeText(path: Path): string {
   const { key, fields, type, element } = parsePath(path);
   const place = `${type} ${[key, ...fields].join('.')}`;
@@ -260,11 +268,11 @@ function placeText(path: Path): string {
 
 function encoded(value: Value): string {
   if (value === undefined)
-    throw new HearsayError('InvalidOption', '`read` returned undefined: let it return null where there is nothing');
+    throw new HearsayError('InvalidOption', '`read` returned undefined. Return null if there is no value.');
   return encodeValue(value).join();
 }
 
-/** Who left the cluster, or was removed from it, does not count. */
+/** Ignores nodes that left the cluster or were removed. */
 function checkAgreement<T extends Storable<T>>(cluster: Cluster, { read, invariant }: ConvergenceOptions<T>): void {
   const readAll = cluster.nodes
     .filter((node) => !cluster.membership.isOut(node))
@@ -279,13 +287,13 @@ function checkAgreement<T extends Storable<T>>(cluster: Cluster, { read, invaria
     const [one, two] = [first, other].map(({ name, value }) => `${name} reads ${textOf(value)}`);
     failure('NotConverged', `${one}, ${two}`);
   }
-  const livenessState: unknown = ofApp(() => invariant?.(first.value));
-  refuse(livenessState instanceof Promise, '`invariant` answers at once: a promise would hold, whatever comes of it');
-  if (livenessState === false || typeof livenessState === 'string') {
-    const what = livenessState === false ? 'the invariant does not hold' : livenessState;
+  const result: unknown = ofApp(() => invariant?.(first.value));
+  refuse(result instanceof Promise, '`invariant` must be synchronous, but it returned a promise.');
+  if (result === false || typeof result === 'string') {
+    const what = result === false ? 'The invariant does not hold' : result;
     failure('InvariantBroken', `${what}: all replicas read ${textOf(first.value)}`);
   }
 }
 
-/** Also of what JSON has no words for. */
+/** Formats a value as JSON, with tags for the types that JSON lacks. */
 const textOf = (value: Value): string => JSON.stringify(toJson(value));

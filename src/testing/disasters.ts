@@ -1,8 +1,9 @@
 /**
- * What disasters do to simulated nodes: crashes, disks that are lost, put back or rotten, and directories that are cloned.
+ * Faults of simulated nodes: crashes, lost disks, restored backups, bit rot and cloned directories.
  *
- * After some of them less is promised. Checks ask here which: once a disk came back older than it was, say, guard alarms are
- * possible. The oracle is told what the disk has lost and nobody else has, so that nobody is asked for it in the end.
+ * Some of these faults weaken the guarantees, and the checks ask here which ones have happened. For example, the
+ * consistency guard may raise alarms after a disk rollback. The oracle is told which events only the affected disk had,
+ * so that it does not expect them at the end.
  */
 import { Clock } from '../../crdts/clock.ts';
 import { clockOn } from './disk-clocks.ts';
@@ -15,11 +16,11 @@ import type { SimulatedNode } from './simulated-node.ts';
 export class Disasters {
   readonly #processes: Processes;
   readonly #oracle: Oracle;
-  /** Nodes whose disks went back. */
+  /** Nodes whose disks were rolled back. */
   readonly #goneBack = new Set<SimulatedNode>();
   #hasGoneBack = false;
   #rotten: SimulatedNode | null = null;
-  /** True once a leaf lied. */
+  /** True once a leaf has forged a record. */
   hasForged = false;
 
   constructor(processes: Processes, oracle: Oracle) {
@@ -27,37 +28,37 @@ export class Disasters {
     this.#oracle = oracle;
   }
 
-  /** True once a disk came back older than it was, so that guard alarms and lost events are possible. */
+  /** True once a disk was rolled back, which makes guard alarms and lost events possible. */
   get hasGoneBack(): boolean {
     return this.#hasGoneBack;
   }
 
-  /** At how many nodes, not counting one whose disk has rotted alone. */
+  /** The number of nodes that were rolled back. Bit rot alone does not count. */
   get goneBackCount(): number {
     return this.#goneBack.size;
   }
 
-  /** True once a disk lost records without a trace: then guards have work to do, and deletes may come undone. */
+  /** True once a disk silently lost records. The consistency guards must then repair it, and deletes may be undone. */
   get hasRotted(): boolean {
     return this.#rotten !== null;
   }
 
-  /** True once two processes have one history. */
+  /** True once two processes share one history. */
   get hasCloned(): boolean {
     return this.#processes.nodes.some(({ isClone }) => isClone);
   }
 
-  /** The process is gone, and with it what was not durable, but for the oldest `kept` closed batches. */
+  /** Kills the process. Non-durable writes are lost, except for the oldest `kept` closed batches. */
   crash(node: SimulatedNode, kept = 0): void {
     if (node.core === null) return;
-    // What only this disk still had of what another has lost may go with what is not durable here.
+    // After another disk's rollback, this node's non-durable writes may include the last copy of an event.
     const before = this.#hasGoneBack ? clockOn(node.disk) : null;
     this.#processes.end(node);
     node.run.durable += Math.min(kept, node.disk.pendingCount);
     node.disk.crash(kept);
     this.#oracle.crashed(node.run);
     if (before !== null) this.#wentBack(node, before);
-    // The rotten disk itself may still name what it has not.
+    // Exclude the corrupt disk, whose indexes may still list dots that it has lost.
     if (this.#rotten !== null) this.#oracle.checkRot(this.#otherMembers(this.#rotten).map(({ disk }) => disk));
   }
 
@@ -66,7 +67,7 @@ export class Disasters {
     node.saved = node.disk.backup();
   }
 
-  /** Crashes, loses its disk, and comes back with `saved` in its place. */
+  /** Crashes the node and restarts it with `saved` as its disk. */
   restore(node: SimulatedNode, saved: Backup): void {
     const before = clockOn(node.disk);
     this.crash(node);
@@ -76,7 +77,7 @@ export class Disasters {
     this.#processes.start(node);
   }
 
-  /** Its store has ended with its process: the next one begins with none. */
+  /** Gives an ephemeral node an empty disk for its next run. */
   empty(node: SimulatedNode): void {
     const before = clockOn(node.disk);
     node.disk = this.#processes.makeDisk(node.index);
@@ -98,8 +99,9 @@ export class Disasters {
   }
 
   /**
-   * The disk of a member that is down loses the `index`-th of its users' records, in one way or another. False when it has
-   * none, is the only member, or another disk has rotted already: what all have lost nobody can bring back.
+   * Corrupts the user record at `index` on a stopped member. Returns false if the node has no user records or is the
+   * only member. Also returns false if another disk already has bit rot, because data that all members lose cannot be
+   * repaired.
    */
   rot(node: SimulatedNode, index: number, how: Rot): boolean {
     if (node.core !== null || node.role !== 'member' || (this.#rotten ?? node) !== node) return false;
@@ -107,7 +109,7 @@ export class Disasters {
     if (others.length === 0) return false;
     const before = clockOn(node.disk);
     if (!this.#oracle.rot(node.disk, before, index, how, others)) return false;
-    // What the guard does then is to forget what it does not hold, as if the disk had gone back to nothing.
+    // The consistency guard will shrink the clock to the stored dots, so treat this as a rollback to an empty disk.
     this.#oracle.wentBack(before, new Clock(), others.map(clockOn));
     this.#hasGoneBack = true;
     this.#rotten = node;

@@ -1,7 +1,6 @@
 /**
- * What a simulated disk says of its replica's clock: as of the last batch, and of the last one that is durable.
- *
- * Checks ask this all the time. So both are read once for each batch, and kept.
+ * Reads a replica's clock from its simulated disk, as of the last batch or the last durable batch. The checks need
+ * these clocks constantly, so they are cached per batch.
  */
 import { Clock } from '../../crdts/clock.ts';
 import type { Actor } from '../../crdts/dot.ts';
@@ -27,10 +26,10 @@ function clocksOn(disk: SimulatedDisk): Clocks {
   return found;
 }
 
-/** The clock of the replica on a disk, as of its last batch. Not to be changed. */
+/** Returns the clock on a disk as of its last batch. The caller must not modify it. */
 export const clockOn = (disk: SimulatedDisk): Clock => clocksOn(disk).last;
 
-/** True when that clock contains the dot, and does so for good. */
+/** Whether the disk's durable clock contains the dot. */
 export function hasDurable(disk: SimulatedDisk, actor: Actor, n: number): boolean {
   const found = clocksOn(disk);
   found.durable ??= disk.pendingCount === 0 ? found.last : clockOn(new SimulatedDisk(disk.backup()));

@@ -1,9 +1,9 @@
 /**
- * A disk that can be crashed: an ordered store whose batches become durable when the schedule says so.
+ * A simulated disk that can crash: an ordered store whose batches become durable when the schedule says so.
  *
- * Writes are visible at once, as the contract of `OrderedStore` wants. `commit` closes a batch, `sync` makes the oldest
- * closed batch durable, `crash` undoes what is not. All of it in time proportional to what was written: a journal keeps,
- * for each write, the value that it replaced, and a crash walks it backwards. Nothing is copied but for a backup.
+ * Writes are visible immediately, as `OrderedStore` requires. `commit` closes a batch, `sync` makes the oldest closed
+ * batch durable, and `crash` undoes all non-durable writes. An undo journal records the previous value for each write,
+ * so these operations take time proportional to the amount written. Only `backup` copies the store.
  *
  *     put x=1, commit → batch 1      put x=2, commit → batch 2      sync → 1 is durable      crash → x = 1
  */
@@ -11,21 +11,21 @@ import { MemoryStore } from '../../crdts/memory.ts';
 import type { Key, OrderedStore, RangeOptions } from '../../crdts/store.ts';
 import { KEY_SPACES } from '../sync/key-spaces.ts';
 
-/** What a disk held, durable, at one moment: to be restored, or cloned to another node. */
+/** A snapshot of a disk's durable contents, for restoring or cloning. */
 export type Backup = ReadonlyMap<Key, Uint8Array>;
 
-/** Told of every write, once it is done; undefined: the key was deleted. What was there before, `disk.before` knows. */
+/** Called after every write. `value` is undefined for a delete. `disk.before` returns the previous value. */
 export type DiskWatch = (disk: SimulatedDisk, key: Key, value: Uint8Array | undefined) => void;
 
 export class SimulatedDisk implements OrderedStore {
   readonly #store = new MemoryStore();
   readonly #watch: DiskWatch | undefined;
-  /** Per write that is not durable: its key, and what was there before. */
+  /** The undo journal: the key and the previous value of each non-durable write. */
   #keys: Key[] = [];
   #before: (Uint8Array | undefined)[] = [];
   /** Where in the journal each closed batch ends, oldest first. */
   #ends: number[] = [];
-  /** Counts what changes which batches there are, and which of them are durable. */
+  /** Incremented whenever a batch is closed, becomes durable or is lost. */
   batchChanges = 0;
 
   constructor(backup?: Backup, watch?: DiskWatch) {
@@ -42,7 +42,8 @@ export class SimulatedDisk implements OrderedStore {
   }
 
   put(key: Key, value: Uint8Array): void {
-    if (KEY_SPACES[key[0] as string] === undefined) throw new Error(`a key of no known kind: ${JSON.stringify(key)}`);
+    if (KEY_SPACES[key[0] as string] === undefined)
+      throw new Error(`Key ${JSON.stringify(key)} is in no known key space.`);
     this.#keys.push(key);
     this.#before.push(this.#store.get(key));
     this.#store.put(key, value);
@@ -58,13 +59,13 @@ export class SimulatedDisk implements OrderedStore {
     this.#watch?.(this, key, undefined);
   }
 
-  /** What the latest write of `key` that is not durable replaced; undefined: there was nothing, or no such write. */
+  /** Returns the value that the latest non-durable write of `key` replaced, or undefined if no such value exists. */
   before(key: Key): Uint8Array | undefined {
     const at = this.#keys.lastIndexOf(key);
     return at < 0 ? undefined : this.#before[at];
   }
 
-  /** Closed batches that are not durable. */
+  /** The number of closed batches that are not durable. */
   get pendingCount(): number {
     return this.#ends.length;
   }
@@ -98,7 +99,10 @@ export class SimulatedDisk implements OrderedStore {
     for (let i = 0; i < this.#ends.length; i++) this.#ends[i] = (this.#ends[i] as number) - end;
   }
 
-  /** Power is gone: what is not durable is lost, but for the oldest `kept` closed batches, which had reached the disk untold. */
+  /**
+   * Simulates a power failure. Non-durable writes are lost, except for the oldest `kept` closed batches, which had
+   * reached the disk without being acknowledged.
+   */
   crash(kept = 0): void {
     this.batchChanges++;
     const end = kept > 0 ? (this.#ends[Math.min(kept, this.#ends.length) - 1] ?? 0) : 0;
@@ -112,7 +116,7 @@ export class SimulatedDisk implements OrderedStore {
     this.#ends.length = 0;
   }
 
-  /** What would be there after a crash. */
+  /** Returns the contents that would survive a crash. */
   backup(): Backup {
     const entries = new Map<Key, Uint8Array>(this.#store.range('', '\u0100'));
     for (let i = this.#keys.length - 1; i >= 0; i--) {

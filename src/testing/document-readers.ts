@@ -1,19 +1,19 @@
-/** Who reads documents in simulations: nobody may ever read less at a replica than was read there before. */
+/** Checks that document reads are monotonic: a change that was readable on a replica stays readable there. */
 import type { Host } from '../../crdts/handles.ts';
 import { changesIn, logOf } from './documents.ts';
 import { failure } from './failure.ts';
 import type { SimulatedNode } from './simulated-node.ts';
 
 interface Reading {
-  /** The run of the process: after a crash what was not durable is gone. */
+  /** The process run. Only readings of the same run are compared, because a crash loses non-durable changes. */
   readonly run: unknown;
   readonly changes: ReadonlySet<number>;
 }
 
-/** Who reads every document at every replica, whenever something of one was written there. */
+/** Reads all documents on a replica whenever one of them is written there. */
 export class DocumentReaders {
   readonly #readings = new Map<string, Reading>();
-  /** The documents that there are. */
+  /** The keys of all documents. */
   readonly keys = new Set<string>();
 
   read(node: SimulatedNode, host: Host<void>): void {
@@ -21,7 +21,7 @@ export class DocumentReaders {
       const name = `${node.index} ${key}`;
       const chunks = [
         ...logOf(host, key).chunks({
-          damaged: () => failure('DocumentTorn', `${node.name} has half a change of ${key}`),
+          damaged: () => failure('DocumentTorn', `${node.name} has an incomplete change of document ${key}.`),
         }),
       ];
       const changes = new Set(chunks.flatMap(({ bytes }) => [...changesIn(bytes)]));
@@ -30,7 +30,7 @@ export class DocumentReaders {
       if (before?.run !== node.run) continue;
       for (const change of before.changes)
         if (!changes.has(change))
-          failure('ReadsLess', `${node.name} has had change ${change} of document ${key}, and has it no more`);
+          failure('ReadsLess', `${node.name} had change ${change} of document ${key} and has lost it.`);
     }
   }
 }

@@ -1,4 +1,4 @@
-/** Documents in simulations, whose changes are numbers: a chunk is a list of them. */
+/** Simulated documents. A change is a number, and a chunk is a list of changes. */
 import { Reader, Writer } from '../../crdts/bytes.ts';
 import { Handles, type Host } from '../../crdts/handles.ts';
 import type { Positions } from '../../crdts/positions.ts';
@@ -10,7 +10,7 @@ const KIND = 'numbers';
 export const logOf = <W>(host: Host<W>, key: string): DocumentLog<W> =>
   new DocumentLog(new Handles(host).key(key), KIND);
 
-/** What is written through the result comes back as edits. */
+/** Returns a host whose `write` returns the edits instead of applying them. */
 const asEdits = (host: Host<unknown>): Host<readonly Edit[]> => ({
   entries: (path) => host.entries(path),
   scan: (start, end, reverse) => host.scan(start, end, reverse),
@@ -32,7 +32,7 @@ export function* changesIn(bytes: Uint8Array): Generator<number> {
 export const changeEdits = (host: Host<unknown>, key: string, change: number): readonly Edit[] =>
   logOf(asEdits(host), key).append(bytesOf([change]));
 
-/** One chunk in the place of all. */
+/** Returns the edits that replace all chunks with one. */
 export function compactEdits(host: Host<unknown>, key: string): readonly Edit[] {
   const log = logOf(asEdits(host), key);
   const chunks = [...log.chunks()];

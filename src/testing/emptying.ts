@@ -1,6 +1,7 @@
 /**
- * What removals in slices (replica/removals.ts) may do and must: a replica writes them by itself, turn after turn, while others write to
- * the same records. They may remove what was there when they began and nothing else, and when one is said to be over, that is gone.
+ * Checks removals in slices (replica/removals.ts). A replica writes the slices on its own over several turns, while
+ * other writes go to the same records. A removal may delete only the dots that existed when it began, and all of those
+ * must be gone when it reports completion.
  */
 import type { RemovalId } from '../protocol/terms.ts';
 import { endOfPrefix, type Path } from '../../crdts/path.ts';
@@ -10,21 +11,21 @@ import { failure } from './failure.ts';
 
 interface Emptying {
   readonly prefix: Path;
-  /** What was there when it began. */
+  /** The dots that existed when the removal began. */
   readonly dots: ReadonlySet<DotId>;
 }
 
 export class Emptyings {
   readonly #oracle: Oracle;
   readonly #all: Emptying[] = [];
-  /** Of a node, whose disk notes them; what it notes twice, it had lost in between. */
+  /** Removals by node and id. A node stores its ids on disk, so it repeats one only after losing it. */
   readonly #ofNode = new Map<string, Emptying>();
 
   constructor(oracle: Oracle) {
     this.#oracle = oracle;
   }
 
-  /** What lies on `disk` at this moment is to go. */
+  /** Starts tracking a removal of the dots that are under `prefix` on `disk` now. */
   begin(prefix: Path, disk: SimulatedDisk): Emptying {
     const emptying = { prefix, dots: new Set(this.#oracle.dotsUnder(disk, prefix, endOfPrefix(prefix))) };
     this.#all.push(emptying);
@@ -35,20 +36,20 @@ export class Emptyings {
     this.#ofNode.set(`${node} ${removal}`, emptying);
   }
 
-  /** True when an event that no operation asked for is part of one. */
+  /** Whether an event that no operation requested belongs to a removal. */
   isPart({ path, replaces }: SimulatedEvent): boolean {
     return this.#all.some(
       ({ prefix, dots }) => path.startsWith(prefix) && replaces.length > 0 && replaces.every((id) => dots.has(id)),
     );
   }
 
-  /** ⚑ removal-seen: nothing of what was there is left. */
+  /** ⚑ removal-seen: when a removal completes, none of the dots that it saw remain. */
   over(node: string, removal: RemovalId, disk: SimulatedDisk): void {
     const emptying = this.#ofNode.get(`${node} ${removal}`);
     if (emptying === undefined) return;
     const { prefix, dots } = emptying;
     const left = this.#oracle.presentUnder(disk, prefix, endOfPrefix(prefix)).find((id) => dots.has(id));
     if (left !== undefined)
-      failure('StillThere', `${node} says that all is removed, and has ${this.#oracle.nameOf(left)} still`);
+      failure('StillThere', `${node} reported a removal as complete but still has ${this.#oracle.nameOf(left)}.`);
   }
 }

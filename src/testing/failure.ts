@@ -1,9 +1,11 @@
-/** What a simulation found wrong. `code` is stable within a run of the shrinker: a smaller schedule must fail alike. */
+/**
+ * A violation that a simulation found. The shrinker accepts a smaller schedule only if it fails with the same `code`.
+ */
 export class SimulationFailure extends Error {
   override readonly name = 'SimulationFailure';
   readonly code: string;
 
-  /** `code`: what was broken, in UpperCamelCase; `message`: who, where, and what was expected instead. */
+  /** `code` names the violation, in UpperCamelCase. `message` says which node failed, how, and what was expected. */
   constructor(code: string, message: string, cause?: unknown) {
     super(message, cause === undefined ? undefined : { cause });
     this.code = code;

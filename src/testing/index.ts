@@ -1,6 +1,6 @@
 /**
- * `hearsay/testing`: simulated clusters. `testConvergence` is for apps built on the store; the rest is how hearsay itself
- * is tested, open to whoever wants to look for a fault in it.
+ * `hearsay/testing`: simulated clusters. `testConvergence` is for apps built on the store. The other exports are the
+ * simulator that tests hearsay itself, for anyone who wants to search for bugs in it.
  */
 export type { AppStore } from '../store/app-store.ts';
 export { type Action, type ConvergenceOptions, type TestStore, testConvergence } from './convergence.ts';

@@ -1,7 +1,8 @@
 /**
- * What must always hold (docs/internals/TESTING.md), checked on a simulated cluster: midway, and after all faults have ended.
+ * Checks the invariants of docs/internals/TESTING.md on a simulated cluster, during a run and after all faults have
+ * ended.
  *
- * Everything is read from the disks, not asked of the replicas; where a replica has a word to say as well (its clock, its
+ * The checks read the disks instead of trusting the replicas. If a replica also reports a fact (its clock or
  * fingerprint), the two must agree.
  */
 import type { Clock } from '../../crdts/clock.ts';
@@ -12,27 +13,27 @@ import { findingsOn, tombstonesOf, latestExpiry, liveOn } from './oracle.ts';
 import { checkLists, itemsAt } from './lists.ts';
 import type { SimulatedNode } from './simulated-node.ts';
 
-/** Virtual time within which a healed cluster must have come to rest. Its rounds take a few of its round delays. */
+/** The virtual time within which a healed cluster must settle. It needs only a few anti-entropy round delays. */
 const SETTLE_MS_MAX = 20_000;
-/** Records that live longer than this from now on are not waited for. */
+/** The check does not wait for records that expire later than this. */
 const EXPIRY_MS_MAX = 2_000;
 /** Enough virtual time for a few rounds and checks. */
 const QUIET_MS = 1_000;
-/** How often connections may turn out to be missing while it settles: each replica may close some, for a reason, once or twice. */
+/** The maximum number of reconnections while settling. Each replica may legitimately close some links once or twice. */
 const DIALS_MAX = 40;
-/** Virtual time within which what nobody needs any more must be gone, once everybody is connected. */
+/** The virtual time within which a fully connected cluster must prune its tombstones. */
 const FORGET_MS_MAX = 10_000;
 
 const isMember = (node: SimulatedNode): boolean => node.role === 'member';
 
-/** Those that belong to the cluster: not who left and stayed away, nor whom an operator removed. */
+/** Returns the nodes that have neither left nor been removed. */
 const insidersOf = (cluster: Cluster): SimulatedNode[] =>
   cluster.nodes.filter((node) => !cluster.membership.isOut(node));
 
-/** Replicas whose batch is closed, so that their disk says all that they know. */
+/** Whether the replica has no open batch, so that its disk shows its whole state. */
 const isBatchClosed = (node: SimulatedNode): boolean => node.core !== null && !node.core.isDirty;
 
-/** Whenever two members have equal clocks and no residue, their contents agree. */
+/** Checks that members with equal clocks and no per-record causal context have equal contents. */
 export function checkMidway(cluster: Cluster): void {
   if (cluster.disasters.hasRotted) return;
   const seen: { node: SimulatedNode; clock: Clock }[] = [];
@@ -57,13 +58,13 @@ function checkTwins(cluster: Cluster, a: SimulatedNode, b: SimulatedNode): void 
       .join(', ') || 'nothing';
   failure(
     'EqualClocks',
-    `${a.name} and ${b.name} have equal clocks and no residue, but ${alone(atA, atB)} is only at ${a.name}, ${alone(atB, atA)} only at ${b.name}`,
+    `${a.name} and ${b.name} have equal clocks and no per-record causal context, but ${alone(atA, atB)} is only on ${a.name} and ${alone(atB, atA)} only on ${b.name}.`,
   );
 }
 
-/** Ends all faults, connects everybody, and lets time pass until nobody has anything to say. */
+/** Ends all faults, connects all nodes, and runs until the cluster is in sync. */
 export function settle(cluster: Cluster): void {
-  cluster.tell?.('All faults end, everybody is connected.');
+  cluster.tell?.('All faults end and all nodes are connected.');
   cluster.endFaults();
   for (const node of cluster.nodes) {
     node.isDiskHeld = false;
@@ -79,22 +80,22 @@ export function settle(cluster: Cluster): void {
   cluster.membership.excuseOutsiders();
   cluster.membership.breakDeadlock();
   rest(cluster);
-  // Of some it was heard only now that they had been in before they went.
+  // Members may have learned only now that a departed node had joined.
   if (cluster.membership.breakDeadlock()) rest(cluster);
   if (cluster.membership.repeatRemovals()) rest(cluster);
 }
 
-/** Lets time pass until nobody has anything to say. */
+/** Runs until the cluster is in sync. */
 function rest(cluster: Cluster): void {
   const endMs = cluster.nowMs + SETTLE_MS_MAX;
   let looked = -1;
   for (let dials = 0; ; ) {
-    // Only what arrives can change anything.
+    // Only a delivery can change the result.
     if (cluster.isCalm && cluster.deliveredCount > looked) {
       looked = cluster.deliveredCount;
       if (connectAll(cluster) && ++dials > DIALS_MAX) failure('NotSettled', describeUnsettled(cluster));
       if (cluster.isCalm && isSettled(cluster)) {
-        // Where links need not be equal, a leaf may still have something to bring.
+        // Links to leaves need not be equal in these cases, so a leaf may still have events to send.
         if (cluster.disasters.hasGoneBack || cluster.membership.hasLostMember) cluster.run(QUIET_MS);
         if (!cluster.disasters.hasRotted || isHealed(cluster)) return;
       }
@@ -105,7 +106,9 @@ function rest(cluster: Cluster): void {
   }
 }
 
-/** A full mesh of members; each leaf keeps the members it has, or gets one. True when a connection was missing. */
+/**
+ * Connects the members in a full mesh, and each leaf to at least one member. Returns true if a connection was missing.
+ */
 function connectAll(cluster: Cluster): boolean {
   const { network } = cluster;
   const nodes = insidersOf(cluster);
@@ -127,7 +130,7 @@ function connectAll(cluster: Cluster): boolean {
 
 function isSettled(cluster: Cluster): boolean {
   const insiders = insidersOf(cluster);
-  // Looked at first, since it costs least: mostly the answer is no.
+  // This check is the cheapest and usually fails, so it comes first.
   const [first, ...others] = insiders.filter(isMember).map(({ disk }) => clockOn(disk));
   if (first !== undefined && !others.every((other) => other.equals(first))) return false;
   let clock: string | undefined;
@@ -135,7 +138,7 @@ function isSettled(cluster: Cluster): boolean {
     const status = cluster.processes.statusOf(node);
     for (const { state, role } of status.links) {
       if (state === 'equal') continue;
-      // What members lost for good a leaf may still have in its clock, and cannot vouch for.
+      // A leaf's clock may have events that the members lost permanently and that the leaf cannot resend.
       const isWithLeaf = role === 'leaf' || node.role === 'leaf';
       if (!(isWithLeaf && state === 'syncing' && (cluster.disasters.hasGoneBack || cluster.membership.hasLostMember)))
         return false;
@@ -148,7 +151,7 @@ function isSettled(cluster: Cluster): boolean {
   return true;
 }
 
-/** After bit rot the guards have work to do, and may close links and begin anew: until all members hold the same. */
+/** After bit rot, the consistency guards may close links and resync. True once all members have the same contents. */
 function isHealed(cluster: Cluster): boolean {
   const [first, ...others] = insidersOf(cluster)
     .filter(isMember)
@@ -157,8 +160,9 @@ function isHealed(cluster: Cluster): boolean {
 }
 
 /**
- * A leaf has heard of an event that all members have lost with their disks, and has handed on what it replaced: that is residue
- * which nobody can melt, and guards do not compare what has residue (src/repair/guard.ts).
+ * True if the consistency guards can never compare. This happens when a leaf has seen an event that all members lost,
+ * and has passed on what it replaced. The resulting per-record causal context can never be pruned, and the guards skip
+ * replicas that have any (src/repair/guard.ts).
  */
 function isBlindForGood(cluster: Cluster): boolean {
   return (
@@ -166,7 +170,7 @@ function isBlindForGood(cluster: Cluster): boolean {
   );
 }
 
-/** Members lost events with their disks; or one shrank to what it holds, and only a leaf knows what it had replaced. */
+/** True if members lost events with their disks, or if one shrank its clock and only a leaf knows what was replaced. */
 const mayKeepCausalContext = ({ oracle, disasters, nodes }: Cluster): boolean =>
   oracle.hasExcuses || (disasters.hasRotted && nodes.some(({ role }) => role === 'leaf'));
 
@@ -174,14 +178,16 @@ function describeUnsettled(cluster: Cluster): string {
   const lines = insidersOf(cluster).map((node) => {
     const { clock, links, hasResidue } = cluster.processes.statusOf(node);
     const described = links.map(
-      (link) => `${link.name ?? '?'} ${link.state} (${link.eventsToSend} to send, ${link.eventsToReceive} to come)`,
+      (link) => `${link.name ?? '?'} ${link.state} (${link.eventsToSend} to send, ${link.eventsToReceive} to receive)`,
     );
-    return `${node.name}: clock ${clock}${hasResidue ? ', residue' : ''}, ${described.join(', ') || 'no links'}`;
+    return `${node.name}: clock ${clock}${hasResidue ? ', has per-record causal context' : ''}, ${described.join(', ') || 'no links'}`;
   });
-  return `the cluster does not come to rest:\n  ${lines.join('\n  ')}`;
+  return `The cluster does not settle:\n  ${lines.join('\n  ')}`;
 }
 
-/** After `settle`: everybody holds exactly what the surviving events say, and goes on doing so when ghosts are forgotten. */
+/**
+ * After `settle`, checks that every replica holds exactly the result of the surviving events, before and after pruning.
+ */
 export function checkFinal(cluster: Cluster): void {
   checkContents(cluster);
   expire(cluster);
@@ -192,7 +198,7 @@ export function checkFinal(cluster: Cluster): void {
   checkLiveness(cluster);
 }
 
-/** With nothing wrong any more, nobody is thought to be. */
+/** Checks that every member considers the others alive once the faults have ended. */
 function checkLiveness(cluster: Cluster): void {
   const { heartbeatS } = cluster.detector;
   if (heartbeatS > 1 || cluster.disasters.hasCloned) return;
@@ -200,10 +206,10 @@ function checkLiveness(cluster: Cluster): void {
   const members = insidersOf(cluster).filter(isMember);
   for (const node of members) {
     const { members: reports, sync } = cluster.processes.statusOf(node);
-    if (sync !== 'in sync') failure('NotSynced', `${node.name} is ${sync} after all is done`);
+    if (sync !== 'in sync') failure('NotSynced', `${node.name} is still ${sync} after settling.`);
     for (const { node: id, name, isSelf, isCurrent, peer } of reports) {
       if (isSelf || !isCurrent || !members.some((other) => other.id === id) || peer?.state === 'alive') continue;
-      failure('StillSuspect', `${node.name} holds ${name} for ${peer?.state}: ${peer?.reason}`);
+      failure('StillSuspect', `${node.name} still considers ${name} ${peer?.state}: ${peer?.reason}`);
     }
   }
 }
@@ -214,7 +220,7 @@ function checkContents(cluster: Cluster): void {
   const members = nodes.filter(isMember);
   oracle.mayRotSpread = cluster.disasters.hasRotted && cluster.processes.countOf('round: alive applied') > 0;
   const first = members[0];
-  if (first === undefined) return failure('NobodyLeft', 'all members have left');
+  if (first === undefined) return failure('NobodyLeft', 'All members have left.');
   const clock = clockOn(first.disk);
   const expected = oracle.expect(clock);
   const lists = itemsAt(oracle.pathsOf(expected));
@@ -223,25 +229,26 @@ function checkContents(cluster: Cluster): void {
   for (const node of members) {
     const own = clockOn(node.disk);
     if (!own.equals(clock))
-      failure('ClocksDiffer', `the clocks of ${first.name} and ${node.name} differ after all is done`);
+      failure('ClocksDiffer', `The clocks of ${first.name} and ${node.name} differ after settling.`);
     const status = cluster.processes.statusOf(node);
     oracle.checkContents(node.disk, expected, node.name);
     checkDisk(node);
     if (lists.size > 0 && !cluster.disasters.hasGoneBack) {
       const own = checkLists(node.name, cluster.writes.hostOf(node), lists);
       order ??= own;
-      if (own !== order) failure('OrdersDiffer', `${first.name} and ${node.name} have lists in another order`);
+      if (own !== order) failure('OrdersDiffer', `${first.name} and ${node.name} order a list differently.`);
     }
     if (status.hasResidue) {
-      if (!mayKeepCausalContext(cluster)) failure('ResidueLeft', `${node.name} has residue after all is done`);
+      if (!mayKeepCausalContext(cluster))
+        failure('ResidueLeft', `${node.name} still has per-record causal context after settling.`);
       continue;
     }
     fingerprint ??= status.fingerprint;
     if (status.fingerprint !== fingerprint)
-      failure('Fingerprints', `${first.name} and ${node.name} hold the same and have other fingerprints`);
+      failure('Fingerprints', `${first.name} and ${node.name} have the same contents but different fingerprints.`);
   }
   oracle.checkSurvivors(clock, first.name);
-  // A member may have told a leaf of records before it noticed that it had lost them, and leaves have no guard.
+  // A member may have synced a leaf before it noticed that it had lost records, and leaves have no consistency guard.
   if (cluster.disasters.hasRotted) return;
   for (const node of nodes) {
     if (isMember(node)) continue;
@@ -250,23 +257,25 @@ function checkContents(cluster: Cluster): void {
   }
 }
 
-/** Its indexes say what its records say, and its fingerprint is their sum. */
+/** Checks that the indexes and the fingerprint match the records. */
 function checkDisk({ name, disk }: SimulatedNode): void {
   const found = findingsOn(disk);
-  if (found.length > 0) failure('DiskInconsistent', `verify finds on the disk of ${name}: ${found.join(', ')}`);
+  if (found.length > 0)
+    failure('DiskInconsistent', `verify found problems on the disk of ${name}: ${found.join(', ')}.`);
 }
 
-/** Nothing is kept for good of what was deleted, once every member has heard of it. */
+/** Checks that tombstones are pruned once every member has them. */
 function forget(cluster: Cluster): void {
-  // A node that was wiped is a member that never comes back, and one whose disk went back may never melt its residue.
+  // A wiped node's old id is a member that never returns, and a rolled-back node may never prune its causal context.
   if (cluster.disasters.hasGoneBack || cluster.disasters.hasCloned) return cluster.run(100);
   const endMs = cluster.nowMs + FORGET_MS_MAX;
-  // Of a leaf that came back and has written nothing since, only the member it is connected to knows that its last run ended.
-  // And one that had heard what only a removed node had is never heard of altogether (decision 11).
+  // Reset tombstones may stay in two cases. If a leaf restarted and has not written since, only its member knows that
+  // its previous actor ended. And a leaf that has events which only a removed node had is never fully caught up with
+  // (decision 11).
   const withMarks = !cluster.nodes.some(
     ({ role, runCount }) => role === 'leaf' && (runCount > 1 || cluster.membership.hasLostMember),
   );
-  // What was pushed by a node that was then removed is covered by events that nobody has any more.
+  // Records pushed by a node that was then removed have causal context with events that no replica has.
   const withCausalContext = !cluster.membership.hasLostMember;
   const left = (): number =>
     insidersOf(cluster).reduce(
@@ -275,42 +284,42 @@ function forget(cluster: Cluster): void {
     );
   while (left() > 0) {
     if (cluster.nowMs > endMs || !cluster.runToNext())
-      failure('GhostsLeft', `${left()} ghosts stay although every member has them`);
+      failure('GhostsLeft', `${left()} tombstones were not pruned although every member has them.`);
     while (!cluster.isCalm) cluster.runToNext();
   }
 }
 
-/** What has expired is removed some time after its grace, by whichever member has its turn. */
+/** Checks that a member deletes expired records after the grace period. */
 function expire(cluster: Cluster): void {
   const members = insidersOf(cluster).filter(isMember);
   const wallMs = cluster.processes.wallMs(members[0] as SimulatedNode);
-  // With a wall clock of tomorrow somebody may have written what expires the day after.
+  // A node whose wall clock was far ahead may have written records that expire much later.
   const latestMs = latestExpiry((members[0] as SimulatedNode).disk, wallMs + EXPIRY_MS_MAX);
   if (latestMs === 0) return;
   cluster.run(Math.max(0, latestMs - wallMs));
   const { expiryGraceMs, sweepMs } = cluster.pace;
   const heartbeatMs = 1_000 * cluster.detector.heartbeatS;
-  // Members take turns; and how wrong a wall clock was is known until the next heartbeat says that it is right again.
+  // Members take turns, and a corrected wall clock is not known to peers until the next heartbeat.
   const endMs = cluster.nowMs + (members.length + 1) * expiryGraceMs + 4 * sweepMs + 2 * heartbeatMs;
   for (const node of members) {
     while (latestExpiry(node.disk, latestMs) > 0) {
       if (cluster.nowMs > endMs || !cluster.runToNext())
-        failure('ExpiredLeft', `${node.name} keeps a record long after it has expired`);
+        failure('ExpiredLeft', `${node.name} still has a record long after it expired.`);
     }
   }
 }
 
-/** Alarms that only a disk which lost something may set off. */
+/** Checks that no data-loss alarm fired unless a disk really lost data. */
 function checkCounts(cluster: Cluster): void {
   if (cluster.disasters.hasGoneBack) return;
   for (const node of insidersOf(cluster)) {
     const { counts, wentBack } = cluster.processes.statusOf(node);
-    // What a copy of its directory wrote under their common id looks to either of them as if it had lost it.
+    // A node and its clone share an id, so each takes the other's writes for events that it lost.
     if (wentBack && !cluster.disasters.hasCloned)
-      failure('WentBack', `${node.name} says that its store went back in time, which it did not`);
+      failure('WentBack', `${node.name} reports that its store was rolled back, but it was not.`);
     for (const name in counts) {
       if (name.startsWith('guard'))
-        failure('GuardAlarm', `${node.name} counted "${name}", and no disk had lost anything`);
+        failure('GuardAlarm', `${node.name} counted "${name}" although no disk lost anything.`);
     }
   }
 }

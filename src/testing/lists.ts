@@ -1,6 +1,6 @@
 /**
- * What must hold of lists, whoever did what to them at once: what the events say is there is in the list, once, and in the same order at every
- * member. Of two moves of an item one has won then, and nothing is missing that was pushed and not deleted.
+ * Checks lists after concurrent changes: every live item appears exactly once, and all members show the same order.
+ * This implies that one of two concurrent moves wins, and that no item is missing unless it was deleted.
  */
 import { type Host, Place } from '../../crdts/handles.ts';
 import { ITEM } from '../../crdts/list-fields.ts';
@@ -11,7 +11,7 @@ import { prefixOf } from './operations.ts';
 /** The items of each list, by its place. */
 type Items = ReadonlyMap<string, ReadonlySet<string>>;
 
-/** `paths`: where something lives. */
+/** Returns the items of each list, given the paths of all live events. */
 export function itemsAt(paths: readonly Path[]): Items {
   const lists = new Map<string, Set<string>>();
   for (const path of paths) {
@@ -26,18 +26,18 @@ export function itemsAt(paths: readonly Path[]): Items {
   return lists;
 }
 
-/** Checks the lists that `host` reads; returns their order, which is to be that of all. */
+/** Checks the lists that `host` reads. Returns their order, which must be the same on all members. */
 export function checkLists(name: string, host: Host<void>, lists: Items): string {
   const orders: string[] = [];
   for (const [at, items] of lists) {
     const list = new Place(host, prefixOf(at)).list();
     const ids = Array.from(list.items(), ({ id }) => id);
     const missing = [...items].filter((id) => !ids.includes(id));
-    if (missing.length > 0) failure('ItemMissing', `${name} does not show ${missing.join(', ')} in list ${at}`);
+    if (missing.length > 0) failure('ItemMissing', `${name} does not show ${missing.join(', ')} in list ${at}.`);
     if (ids.length !== items.size || list.length !== items.size)
       failure(
         'ItemsDiffer',
-        `${name} shows ${ids.length} items in list ${at}, counts ${list.length}, and has ${items.size}`,
+        `${name} shows ${ids.length} items in list ${at} and reports length ${list.length}, but it has ${items.size}.`,
       );
     orders.push(ids.join());
   }

@@ -1,7 +1,7 @@
 /**
- * Who belongs to a simulated cluster, and what operators do about it: nodes leave, are removed, and come back.
+ * Membership of a simulated cluster, and the operator actions that change it: leave, remove and rejoin.
  *
- * What the nodes hold for it is under test. So it is decided here, by what was done, who counts in truth.
+ * The nodes' own membership tables are under test, so this file tracks the true membership from the actions taken.
  */
 import { Clock } from '../../crdts/clock.ts';
 import type { ReplicaCore } from '../replica/contract.ts';
@@ -31,26 +31,30 @@ export class Membership {
     this.#disasters = disasters;
   }
 
-  /** True when it does not belong to the cluster any more, as it is now. */
+  /** Whether the node has left or been removed under its current id. */
   isOut(node: SimulatedNode): boolean {
     return (node.hasLeft && node.core === null) || this.#removed.has(node.id);
   }
 
-  /** Members that count, whoever is up. */
+  /** Returns the current members, whether they are up or down. */
   insiders(): SimulatedNode[] {
     return this.#processes.nodes.filter(
       (node) => node.role === 'member' && !node.hasLeft && !this.#removed.has(node.id),
     );
   }
 
-  /** True when a node was removed: what only it had, a leaf may still have in its clock, and cannot vouch for. */
+  /**
+   * Whether a node was removed. A leaf's clock may then have events that only that node had and that the leaf cannot
+   * resend.
+   */
   get hasLostMember(): boolean {
     return this.#removed.size > 0;
   }
 
   /**
-   * Who counts, as all others say that are in; nobody while they do not agree. What the node itself holds for it is under test,
-   * unless it began a cluster with others that were as new, and the two have not met.
+   * Returns the members according to all other joined members, or an empty set if they disagree. The node's own table
+   * is under test. It is used only to detect that the node formed a separate cluster with other new nodes, which also
+   * gives an empty set.
    */
   membersFor(node: SimulatedNode): ReadonlySet<string> {
     const tables = this.insiders()
@@ -62,7 +66,7 @@ export class Membership {
     return isAgreed && [...own].some((id) => first.has(id)) ? first : new Set();
   }
 
-  /** It counts, as far as it knows itself, and is not on its way to that. */
+  /** Whether the node's own table says that it has joined and not left. */
   #isIn(node: SimulatedNode): boolean {
     return !this.#processes
       .statusOf(node)
@@ -82,7 +86,7 @@ export class Membership {
     return true;
   }
 
-  /** Gives up leaving, if it has not left yet. */
+  /** Cancels leaving, unless the node has already left. */
   stay(node: SimulatedNode): void {
     const { core } = node;
     if (core === null || !node.isLeaving) return;
@@ -93,7 +97,7 @@ export class Membership {
 
   // ---------------------------------------------------------------- removing
 
-  /** At least one member stays, and whoever is out removes nobody. */
+  /** Removes `node`. At least one member remains, and a node that is out of the cluster cannot remove another. */
   remove(by: SimulatedNode, node: SimulatedNode): boolean {
     const { core } = by;
     if (core === null || by.role !== 'member' || node.role !== 'member' || by === node) return false;
@@ -110,8 +114,8 @@ export class Membership {
   }
 
   /**
-   * Whoever is out without those who stay having heard of it, since whoever was told went too, is removed once more. And so
-   * it may be with one that left: to the others it is down.
+   * Repeats removals that the remaining members never learned of, because the nodes that knew are gone too. A node
+   * whose departure was lost in the same way looks down to the others, and is also removed.
    */
   repeatRemovals(): boolean {
     const isWordLost = this.hasLostMember || this.#disasters.hasGoneBack;
@@ -129,7 +133,7 @@ export class Membership {
     return isAny;
   }
 
-  /** One that was removed comes back under a new id. */
+  /** Makes a removed node rejoin under a new id. */
   rejoin(node: SimulatedNode): boolean {
     const { core } = node;
     if (core === null || this.#processes.isPaused(node) || !this.#processes.statusOf(node).isRemoved) return false;
@@ -137,12 +141,12 @@ export class Membership {
     this.#processes.call(node, (now) => core.rejoin(now));
     node.isLeaving = false;
     this.#processes.after(node);
-    // A node takes its new id before it does anything else.
+    // A node makes its new id durable before it does anything else.
     this.#processes.syncAll(node);
     return true;
   }
 
-  /** What only nodes that are out had is gone with them. */
+  /** Tells the oracle that events which only removed nodes had may be lost. */
   excuseOutsiders(): void {
     const { nodes } = this.#processes;
     const others = nodes.filter((node) => node.role === 'member' && !this.isOut(node)).map(({ disk }) => clockOn(disk));
@@ -151,18 +155,18 @@ export class Membership {
     }
   }
 
-  // ---------------------------------------------------------------- nobody left to wait for
+  // ---------------------------------------------------------------- deadlocks
 
   /**
-   * Where all members that are left were away, or had not come in yet, and wait for one that is gone, an operator says that
-   * one of them is what there is.
+   * If all remaining members are returning or joining and wait for a node that is gone, an operator tells one of them
+   * to continue alone. Returns true if it did.
    */
   breakDeadlock(): boolean {
     const insiders = this.#processes.nodes.filter((node) => node.role === 'member' && !this.isOut(node));
     const returning = insiders.filter((node) => this.#processes.statusOf(node).isReturning);
     const isWaiting = (node: SimulatedNode): boolean => returning.includes(node) || !this.#isIn(node);
-    // Of one that has removed all others before it came in again, nobody is left who could let it in. Those that are new come in
-    // together, unless one that was in is gone before it had let them in.
+    // A node that removed all others before it rejoined has no member to admit it. New nodes admit each other, unless a
+    // joined member disappeared before it admitted them.
     const isAlone = insiders.length === 1 || (returning.length === 0 && this.#isFounderGone(insiders));
     const [node] = isAlone ? insiders : returning;
     if (node === undefined || !insiders.every(isWaiting)) return false;

@@ -1,12 +1,12 @@
 /**
- * The simulated network: connections of two directions, each a queue of byte messages that arrive in order, later.
+ * The simulated network. A connection has two directions, and each is a queue of delayed byte messages.
  *
- * A connection keeps its order; across connections anything may overtake anything. A direction can be *held* (its messages
- * wait, as behind a cut cable that nobody has noticed yet), a connection can break with all, some or none of what is under
- * way still arriving, and either end learns of the break on its own, in its own time. Two nodes may have several
- * connections, an old one still delivering while the new one says hello.
+ * Messages stay in order within a connection, but not across connections. A direction can be *held*: its messages wait,
+ * as behind a cut cable that has not been noticed yet. A connection can break while all, some or none of its messages
+ * in flight still arrive, and each end notices the break independently. Two nodes can have several connections, so an
+ * old one may still deliver while a new one starts its handshake.
  *
- * The network knows nothing of replicas: it says what arrives next, and the cluster hands it over.
+ * The network knows nothing about replicas. It says which message arrives next, and the cluster delivers it.
  */
 import type { LinkId } from '../protocol/terms.ts';
 import { Random } from './random.ts';
@@ -22,7 +22,7 @@ export interface End {
 }
 
 interface Letter {
-  /** null: the other end has closed; nothing comes after it. */
+  /** Null means that the other end has closed. It is always the last entry. */
   readonly bytes: Uint8Array | null;
   readonly arrivesAtMs: number;
 }
@@ -53,13 +53,13 @@ export class Direction {
     return this.#queue.length;
   }
 
-  /** When the next message arrives; infinitely late when there is none, or when it is held. */
+  /** When the next message arrives. Infinity if there is none or the direction is held. */
   get nextMs(): number {
     const head = this.#queue[0];
     return head === undefined || this.isHeld ? Number.POSITIVE_INFINITY : head.arrivesAtMs;
   }
 
-  /** The `index`-th message under way; null for the end of the connection, undefined beyond it. */
+  /** Returns the message in flight at `index`: null for the connection's close, undefined beyond the queue. */
   at(index: number): Uint8Array | null | undefined {
     return this.#queue[index]?.bytes;
   }
@@ -77,13 +77,13 @@ export class Direction {
     return letter.bytes;
   }
 
-  /** Loses all that is under way but the first `kept` messages. */
+  /** Drops all messages in flight except the first `kept`. */
   truncate(kept: number): void {
     this.#queue.length = Math.min(kept, this.#queue.length);
     this.byteCount = this.#queue.reduce((sum, { bytes }) => sum + (bytes?.length ?? 0), 0);
   }
 
-  /** Replaces one message: by none (lost), two (repeated) or another (garbled). */
+  /** Replaces one message with none (lost), two (duplicated) or a different one (corrupted). */
   replace(index: number, ...by: Uint8Array[]): void {
     const letter = this.#queue[index];
     if (letter === undefined || letter.bytes === null) return;
@@ -91,7 +91,7 @@ export class Direction {
     this.byteCount = this.#queue.reduce((sum, { bytes }) => sum + (bytes?.length ?? 0), 0);
   }
 
-  /** Everything that is under way arrives now, as soon as it is not held, and what comes later at once. */
+  /** Removes all delay, for messages in flight and future ones. A held direction stays held. */
   hurry(nowMs: number): void {
     this.latencyMs = 0;
     this.jitterMs = 0;
@@ -110,7 +110,7 @@ export interface Connection {
 
 export class Network {
   readonly #seed: number;
-  /** Connections with an open end or anything under way. */
+  /** The connections that have at least one open end. */
   connections: Connection[] = [];
   readonly #ends: End[] = [];
   #count = 0;
@@ -133,7 +133,7 @@ export class Network {
     return connection;
   }
 
-  /** The end that a node knows by this name. */
+  /** Returns the end with this link id. */
   end(link: LinkId): End | undefined {
     return this.#ends[link];
   }
@@ -144,7 +144,7 @@ export class Network {
     return end.in === direction ? end : (this.#ends[2 * direction.connection + 1] as End);
   }
 
-  /** This end is closed by whoever stands at it: the other end learns of it behind what is already under way. */
+  /** Closes this end. The other end notices after the messages that are already in flight. */
   close(end: End, nowMs: number): void {
     if (!end.isOpen) return;
     end.isOpen = false;

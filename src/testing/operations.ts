@@ -1,7 +1,7 @@
 /**
- * Operations as data: what a schedule's writes do, over every CRDT type, and the edits they become.
+ * The operations that a schedule's writes perform, as data, for every CRDT type, and their translation into edits.
  *
- * A place is a key, or a field inside maps: "x", "x/tags", "x/address/street". Every type may live at every place.
+ * A place is a key or a field in nested maps: "x", "x/tags", "x/address/street". Any place can hold any type.
  */
 import type { Edit } from '../../crdts/engine.ts';
 import { type Host, Place, removalsUnder } from '../../crdts/handles.ts';
@@ -18,23 +18,23 @@ interface At {
 }
 
 interface Ttl {
-  /** Time to live; absent: for ever. */
+  /** Time to live. Default: no expiry. */
   readonly ttlMs?: number;
 }
 
 interface Bias {
-  /** Of flags and sets: `off` makes it disable-wins, or remove-wins. */
+  /** For flags and sets: `off` selects the disable-wins or remove-wins variant. */
   readonly wins?: 'on' | 'off';
 }
 
 interface Elements extends At, Bias {
   readonly element: number;
-  /** This many elements, from `element` on; default 1. */
+  /** The number of consecutive elements, starting at `element`. Default: 1. */
   readonly count?: number;
 }
 
 export type Operation =
-  /** `bytes`: the value is that long, so that messages are. */
+  /** `bytes` pads the value to that length, to produce large messages. */
   | ({ readonly op: 'set'; readonly value: number; readonly bytes?: number } & At & Ttl)
   | ({ readonly op: 'unset' } & At)
   | ({ readonly op: 'add'; readonly amount: number } & At)
@@ -43,25 +43,25 @@ export type Operation =
   | ({ readonly op: 'disable' } & At & Bias)
   | ({ readonly op: 'insert' } & Elements & Ttl)
   | ({ readonly op: 'remove' } & Elements)
-  /** A set, without what was seen of it. */
+  /** Removes all observed elements of a set. */
   | ({ readonly op: 'clear' } & At & Bias)
   | ({ readonly op: 'list' } & ListChange & At)
-  /** A document: one change more, and one chunk in the place of all that it has. `at` is a key. */
+  /** `change` appends a change to a document, and `compact` replaces all its chunks with one. `at` must be a key. */
   | ({ readonly op: 'change'; readonly value: number } & At)
   | ({ readonly op: 'compact' } & At)
-  /** Everything at a place, of every type. */
+  /** Deletes everything at a place, of every type. */
   | ({ readonly op: 'delete' } & At);
 
-/** Of a list. An index that it does not have is that of its last item. */
+/** A change to a list. An index that is out of range means the last item. */
 interface ListChange {
   readonly how: 'push' | 'insert' | 'edit' | 'move' | 'take';
   readonly index: number;
-  /** Of a move. */
+  /** The target index of a move. */
   readonly to: number;
   readonly value: number;
 }
 
-/** Paths by their names; schedules use few, again and again. */
+/** Caches of paths by name. Schedules use the same few paths repeatedly. */
 const prefixes = new Map<string, Path>();
 const elements = new Map<string, Path>();
 
@@ -97,7 +97,7 @@ function pathsOf(op: Elements): Path[] {
 const expiryOf = (host: Host<unknown>, { ttlMs }: Ttl): number =>
   ttlMs === undefined ? 0 : Math.max(1, Math.ceil(host.nowMs() + ttlMs));
 
-/** A number, or as many bytes that begin with it. */
+/** Returns the number, or an array of length `bytes` that starts with it. */
 function valueOf({ value, bytes }: { readonly value: number; readonly bytes?: number }): Value {
   if (bytes === undefined) return value;
   const long = new Uint8Array(bytes).fill(0x55);
@@ -118,7 +118,7 @@ function changeList(op: ListChange & At, host: Host<unknown>): Edit[] {
   return edits;
 }
 
-/** What the operation does to the replica that `host` reads. */
+/** Returns the operation's edits, given the state that `host` reads. */
 export function editsOf(op: Operation, host: Host<unknown>): readonly Edit[] {
   switch (op.op) {
     case 'set':
@@ -159,13 +159,13 @@ export const keyOfPlace = (at: string): string => {
   return slash < 0 ? at : at.slice(0, slash);
 };
 
-/** True when a leaf with these prefixes holds `key`; null: it holds everything. */
+/** Whether a leaf with these prefixes holds `key`. Null means all keys. */
 export const isHeld = (interests: readonly string[] | null, key: string): boolean =>
   interests === null || interests.some((prefix) => key.startsWith(prefix));
 
 const ranges = new Map<string, { start: Path; end: Path }>();
 
-/** True when a leaf with these prefixes holds the record at `path`; system paths are no user's. */
+/** Whether a leaf with these prefixes holds the record at `path`. No prefix matches a system path. */
 export function isPathHeld(interests: readonly string[] | null, path: Path): boolean {
   return (
     interests === null ||
@@ -192,7 +192,7 @@ function describeListChange({ how, at, index, to, value }: ListChange & At): str
   }
 }
 
-/** The operation in words, behind "B …". */
+/** Describes the operation as a phrase that follows a node's name. */
 export function describeOperation(op: Operation): string {
   const kind = 'wins' in op && op.wins === 'off' ? ', off wins' : '';
   const ttl = 'ttlMs' in op && op.ttlMs !== undefined ? ` for ${op.ttlMs} ms` : '';

@@ -1,18 +1,18 @@
 /**
- * The oracle: what must be, worked out from the events alone.
+ * The oracle computes the expected state from the events alone.
  *
- * It watches every simulated disk, and that is all it knows: a dot that appears in a dot index for the first time in this
- * world is an event of the replica that owns the disk, and the row that was there before says what the event replaced, that
- * is, what its author had seen. From this follows what any set of events comes to (a live dot, unless an event of the set
- * replaced it), with no clocks, joins or messages involved. Whatever way the replicas found there, they must arrive at it.
+ * Its only input is the writes to the simulated disks. A dot that appears on any disk for the first time is an event of
+ * the replica that owns that disk. The previous row shows which dots the event replaced, that is, what its author had
+ * seen. This determines the result of any set of events without clocks, joins or messages: a dot is live unless an
+ * event in the set replaced it. The replicas must reach that result, however they synced.
  *
- * A counter is worth the sum of what was added, less the additions that a surviving reset had seen. "Seen" is meant
- * literally: the chains that stood in its author's record.
+ * A counter's value is the sum of its additions, minus those that a surviving reset had seen. A reset has seen exactly
+ * the chains that were in its author's record.
  *
- * What no one can be blamed for, and nothing beyond it: an event that was not durable when its node crashed must vanish
- * without a trace; one that a disk lost after it was durable (a restored backup, power gone under `relaxed`) may survive or
- * not, and only if no other replica had it at that moment. Of an event that is gone so, a later event of the same record
- * may still carry the effect (it replaced it, and whoever has the later one knows that), and so its removals may outlive it.
+ * The oracle tolerates only unavoidable losses. An event that was not durable when its node crashed must vanish without
+ * a trace. An event that a disk lost after it was durable (a restored backup, or a power failure under `relaxed`) may
+ * vanish, but only if no other replica had it at that moment. The removals of such a lost event may outlive it, because
+ * a later event that replaced it carries their effect.
  */
 import { Reader } from '../../crdts/bytes.ts';
 import { dotCountOf, type Clock } from '../../crdts/clock.ts';
@@ -31,23 +31,23 @@ import { failure } from './failure.ts';
 import { isPathHeld } from './operations.ts';
 import { cheapHash } from './random.ts';
 
-/** A dot as one string, as `keyOfDot` makes it. */
+/** A dot encoded as a string, as by `keyOfDot`. */
 export type DotId = string;
 
-/** One process of one node: from its start to its end. */
+/** One run of a node's process, from start to exit. */
 export interface ProcessRun {
   readonly node: number;
   readonly name: string;
-  /** The store ends with it. */
+  /** The store is discarded when the process ends. */
   readonly isEphemeral: boolean;
-  /** Batches closed, and batches that the replica was told are durable. */
+  /** The number of batches closed, and the number reported to the replica as durable. */
   batchClosed: number;
   durable: number;
-  /** The wall time of the call that is under way, for what expires. */
+  /** The wall time of the current call, used for expiry. */
   wallMs: number;
 }
 
-/** Additions of one chain, up to one event. */
+/** The additions of one chain, up to event `n`. */
 interface ChainSeen {
   readonly chain: string;
   readonly n: number;
@@ -62,12 +62,12 @@ export interface SimulatedEvent {
   readonly path: Path;
   readonly entry: Entry;
   readonly replaces: readonly DotId[];
-  /** Of a counter's addition. */
+  /** Set for a counter addition. */
   readonly chain?: string;
   readonly delta?: bigint;
-  /** Of a counter's reset. */
+  /** Set for a counter reset. */
   readonly seen?: readonly ChainSeen[];
-  /** A disk lost it after it was durable, and no other replica had it then: it may be gone. */
+  /** The event may be gone: a disk lost it after it was durable, and no other replica had it then. */
   mayBeLost: boolean;
 }
 
@@ -82,7 +82,7 @@ const TOMBSTONE_INDEX = 'g'.charCodeAt(0);
 
 const idOf = (entry: Entry): DotId => dotId(entry.actor, entry.n);
 
-/** As `keyOfNumber` writes it, which is hot here. */
+/** Encodes `n` like `keyOfNumber`, inlined because this is a hot path. */
 export function dotId(actor: Actor, n: number): DotId {
   if (n < 0x100) return `${actor}\x01${String.fromCharCode(n)}`;
   let text = '';
@@ -96,7 +96,7 @@ const GARBAGE = Uint8Array.of(0xff);
 
 const dotIndexOn = (disk: SimulatedDisk): DotIndex => new DotIndex(disk, (letter) => letter + '\0'.repeat(SHARD_BYTES));
 
-/** What `verify` says of a disk. */
+/** Returns the findings of `verify` for a disk. */
 export function findingsOn(disk: SimulatedDisk): string[] {
   const verifying = verify(disk, new Engine(disk), cheapHash);
   for (;;) {
@@ -105,14 +105,14 @@ export function findingsOn(disk: SimulatedDisk): string[] {
   }
 }
 
-/** Of what a disk has garbled nothing is left. */
+/** Decodes a row. A corrupted row reads as empty. */
 const rowOf = (bytes: Uint8Array | undefined): Row =>
   bytes === undefined || isSame(bytes, GARBAGE) ? EMPTY_ROW : readRow(new Reader(bytes));
 
-/** What becomes of a record: the record alone is gone, it is gone with all that is derived from it, or its bytes are nonsense. */
+/** How a record is corrupted: only its row is lost, the row and all derived data are lost, or its bytes are garbage. */
 export type Rot = 'row' | 'whole' | 'garbled';
 
-/** What a set of events comes to. */
+/** The expected result of a set of events. */
 export interface Expected {
   /** The dots that are live. */
   readonly live: ReadonlySet<DotId>;
@@ -122,28 +122,30 @@ export interface Expected {
 export class Oracle {
   readonly #events = new Map<DotId, SimulatedEvent>();
   readonly #runs = new Map<Actor, ProcessRun>();
-  /** Actors by the order of their appearance, per node: their names in stories. */
+  /** Actor names for traces: the node's name, and a number in order of appearance. */
   readonly #names = new Map<Actor, string>();
   readonly #actorsOfNode = new Map<string, number>();
   readonly #isCounter = new Map<Path, boolean>();
-  /** Events that were not durable when their node crashed: nobody may ever hear of them. */
+  /** Events that were not durable when their node crashed. No replica may ever receive them. */
   readonly #unadvertised = new Map<DotId, SimulatedEvent>();
-  /** Wherever a disk has gone back: records of which a durable event may be lost. */
+  /** Paths at which a disk rollback may have lost a durable event. */
   readonly #excused = new Set<Path>();
-  /** Records that a disk lost, the dots in them, and those of the dots that nobody else held then, or does not any more. */
+  /** The records that a disk lost. The sets below hold their dots, and those that were lost without a trace. */
   readonly #rotten = new Map<Path, { readonly known: Clock }>();
   readonly #rotted = new Set<DotId>();
   readonly #traceless = new Set<DotId>();
-  /** Of what is lost without a trace, its holder may tell others in a slow round that it is dead, before anybody has noticed. */
+  /**
+   * A replica that lost a dot without a trace may report it as deleted in a full anti-entropy round before it notices.
+   */
   mayRotSpread = false;
   readonly #rottenDots = new Set<DotId>();
-  /** Nodes that are removed, and the chains that they went on with and nobody who stayed had heard of (decision 11). */
+  /** Removed nodes, and the chains that they extended without any remaining member's knowledge (decision 11). */
   readonly #removed = new Set<number>();
   readonly #outsideChains = new Set<string>();
   readonly #expiryGraceMs: number;
-  /** Told of every event, for stories. */
+  /** Called for every event. */
   onEvent: ((event: SimulatedEvent) => void) | undefined;
-  /** Told of every ghost that its holder drops. */
+  /** Called whenever a replica prunes a tombstone. */
   onDrop: ((run: ProcessRun, event: SimulatedEvent) => void) | undefined;
 
   constructor(expiryGraceMs: number) {
@@ -158,7 +160,7 @@ export class Oracle {
     return this.#events.values();
   }
 
-  /** True when a disk went back on events that no other replica had. */
+  /** True if a disk rollback lost events that no other replica had. */
   get hasExcuses(): boolean {
     return this.#excused.size > 0;
   }
@@ -172,7 +174,7 @@ export class Oracle {
     return this.#names.get(actor) ?? formatActor(actor);
   }
 
-  /** "B2:7": the seventh event of the second actor of node B. */
+  /** Names a dot for traces. "B2:7" is the seventh event of the second actor of node B. */
   nameOf(id: DotId): string {
     return `${this.name(id.slice(0, 8) as Actor)}:${numberOfKey(id.slice(8))}`;
   }
@@ -186,12 +188,12 @@ export class Oracle {
     return (this.#events.get(id)?.replaces ?? []).map(dotOf);
   }
 
-  /** The dots of the events that replaced one. */
+  /** The dots of the events that replaced `id`. */
   replacersOf(id: DotId): Dot[] {
     return [...this.#events.values()].filter(({ replaces }) => replaces.includes(id));
   }
 
-  /** The record as it was before the latest write that is not durable. */
+  /** Returns the record as it was before its latest non-durable write. */
   rowBefore(disk: SimulatedDisk, path: Path): Row {
     return rowOf(disk.before(ROWS + path));
   }
@@ -213,7 +215,7 @@ export class Oracle {
     }
   }
 
-  /** A ghost leaves a record either because an event replaced it, or because its holder drops it. */
+  /** A tombstone leaves a record because an event replaced it or because the replica pruned it. Reports the latter. */
   #gone(run: ProcessRun, disk: SimulatedDisk, key: string): void {
     if (key.charCodeAt(0) !== TOMBSTONE_INDEX || this.onDrop === undefined) return;
     const event = this.#events.get(key.slice(1 + SHARD_BYTES));
@@ -226,13 +228,20 @@ export class Oracle {
     if (!isReplaced) this.onDrop(run, event);
   }
 
-  /** The write call of `run` answered with this dot: it must name an event of that call, `from` its number among all. */
+  /**
+   * Checks that a dot returned by a write of `run` names an event of that write. `from` is the event count before the
+   * write.
+   */
   answered(run: ProcessRun, actor: Actor, n: number, from: number): void {
     const event = this.#events.get(dotId(actor, n));
     if (event === undefined || event.run !== run || event.batch !== run.batchClosed + 1) {
-      failure('DotReused', `${run.name} names a new event ${this.name(actor)}:${n}, which is an older one, or none`);
+      failure(
+        'DotReused',
+        `${run.name} returned ${this.name(actor)}:${n} for a new event, but that dot is old or unknown.`,
+      );
     }
-    if (this.#events.size <= from) failure('DotReused', `${run.name} answered with an event that did not happen now`);
+    if (this.#events.size <= from)
+      failure('DotReused', `${run.name} returned a dot from a write that created no event.`);
   }
 
   #happened(run: ProcessRun, disk: SimulatedDisk, entry: Entry, path: Path): void {
@@ -240,7 +249,7 @@ export class Oracle {
     const id = idOf(entry);
     const unadvertised = this.#unadvertised.get(id);
     if (unadvertised !== undefined) {
-      const where = `${run.name} has ${this.nameOf(id)}, which was not durable when ${unadvertised.run.name} crashed`;
+      const where = `${run.name} has ${this.nameOf(id)}, which was not durable when ${unadvertised.run.name} crashed.`;
       if (this.#runs.get(actor) !== run) failure('ToldBeforeDurable', where);
       failure('DotReused', where);
     }
@@ -267,7 +276,9 @@ export class Oracle {
     this.onEvent?.(event);
   }
 
-  /** Who goes on in another's seat was never sent that one's node record, and has seen its events all the same. */
+  /**
+   * A leaf that reuses a writer id never received the previous holder's node record, but its clock covers those events.
+   */
   #earlierWords(actor: Actor, path: Path): DotId[] {
     if (!path.startsWith(NODES)) return [];
     return [...this.#events.values()].filter((each) => each.actor === actor && each.path === path).map(({ id }) => id);
@@ -280,25 +291,25 @@ export class Oracle {
       this.#actorsOfNode.set(run.name, count);
       this.#names.set(actor, `${run.name}${count}`);
       this.#runs.set(actor, run);
-      if (n !== 1) failure('DotFromNowhere', `${run.name} has event ${n} of an actor that nobody has heard of`);
+      if (n !== 1) failure('DotFromNowhere', `${run.name} has event ${n} of an unknown actor.`);
     } else if (owner !== run) {
-      // A leaf may go on in the seat that it has left, or that another has left for good.
+      // A leaf may reuse its own writer id, or one that another leaf has given up permanently.
       if (owner.node !== run.node && !(owner.isEphemeral && run.isEphemeral))
-        failure('DotFromNowhere', `${run.name} made up event ${this.name(actor)}:${n}`);
+        failure('DotFromNowhere', `${run.name} created event ${this.name(actor)}:${n} with another node's actor.`);
       this.#runs.set(actor, run);
     }
     if (n > 1 && !this.#events.has(dotId(actor, n - 1))) {
-      failure('DotSkipped', `${run.name} names ${this.name(actor)}:${n} before ${n - 1}`);
+      failure('DotSkipped', `${run.name} created ${this.name(actor)}:${n} before event ${n - 1}.`);
     }
   }
 
   #heard(run: ProcessRun, event: SimulatedEvent, path: Path): void {
     if (path !== event.path)
-      failure('DotReused', `${run.name} holds ${this.nameOf(event.id)} at another path than its author`);
+      failure('DotReused', `${run.name} stores ${this.nameOf(event.id)} at a different path than its author.`);
     if (event.run.durable < event.batch) {
       failure(
         'ToldBeforeDurable',
-        `${run.name} was told of ${this.nameOf(event.id)} before it was durable at ${event.run.name}`,
+        `${run.name} received ${this.nameOf(event.id)} before it was durable on ${event.run.name}.`,
       );
     }
   }
@@ -317,7 +328,10 @@ export class Oracle {
     return [...disk.range(ROWS + start, ROWS + end)].flatMap(([, value]) => rowOf(value).entries.map(idOf));
   }
 
-  /** The live ones of what is there to a reader: an *off* that wins is live, and there is nothing. */
+  /**
+   * Returns the live dots of the records that a reader sees as present. A winning *off* is live, but its record is
+   * absent.
+   */
   presentUnder(disk: SimulatedDisk, start: Path, end: Path): DotId[] {
     return [...disk.range(ROWS + start, ROWS + end)].flatMap(([key, value]) => {
       const { entries } = rowOf(value);
@@ -328,8 +342,8 @@ export class Oracle {
   }
 
   /**
-   * An event that no operation of the schedule asked for may only remove what has expired, or say who a node is. `wallMs`: the latest time that its node may go
-   * by.
+   * Checks an event that no operation of the schedule requested. It may only write a system record or delete an expired
+   * one. `wallMs` is the latest time that the node may assume.
    */
   checkOwnWork(event: SimulatedEvent, disk: SimulatedDisk, wallMs: number): void {
     if (event.path.startsWith(SYSTEM)) return;
@@ -337,13 +351,13 @@ export class Oracle {
     if (event.entry.kind === 'ghost' && expires !== 0 && expires + this.#expiryGraceMs <= wallMs) return;
     failure(
       'UninvitedWrite',
-      `${event.run.name} wrote ${this.nameOf(event.id)} by itself to a record that has not expired`,
+      `${event.run.name} wrote ${this.nameOf(event.id)} unprompted to a record that has not expired.`,
     );
   }
 
-  // ---------------------------------------------------------------- what disks lose
+  // ---------------------------------------------------------------- data loss
 
-  /** `run` has crashed: events of its batches that are not durable never happened, and must not be known to anyone. */
+  /** Records a crash of `run`. The events of its non-durable batches never happened, and no replica may know them. */
   crashed(run: ProcessRun): void {
     for (const event of this.#events.values()) {
       if (event.run !== run || event.batch <= run.durable) continue;
@@ -352,7 +366,9 @@ export class Oracle {
     }
   }
 
-  /** The clock of a replica went from `before` back to `after`; `others` are the clocks of all other replicas. */
+  /**
+   * Records that a replica's clock was rolled back from `before` to `after`. `others` are the other replicas' clocks.
+   */
   wentBack(before: Clock, after: Clock, others: readonly Clock[]): void {
     for (const event of this.#events.values()) {
       const { actor, n } = event;
@@ -363,8 +379,9 @@ export class Oracle {
   }
 
   /**
-   * An operator removed a node: the clocks of the other members are `others`. Nobody waits for it any more, so whoever resets
-   * a counter may have forgotten the mark by the time it comes back with additions to a chain that the mark named: decision 11.
+   * Records that an operator removed a node. `others` are the other members' clocks. Members do not wait for a removed
+   * node, so they may prune a counter's reset tombstone before the node returns with additions to a chain that the
+   * tombstone named (decision 11).
    */
   removed(node: number, others: readonly Clock[]): void {
     this.#removed.add(node);
@@ -378,7 +395,10 @@ export class Oracle {
     this.#removed.delete(node);
   }
 
-  /** True when a reset saw a chain that a removed node went on with: the counter may be worth more than it should. */
+  /**
+   * True if a reset saw a chain that a removed node extended, so that the counter may include additions that were
+   * reset.
+   */
   #mayHaveComeBack(path: Path): boolean {
     if (this.#outsideChains.size === 0) return false;
     for (const { path: other, seen } of this.#events.values())
@@ -387,9 +407,10 @@ export class Oracle {
   }
 
   /**
-   * Takes a record off a disk. If `whole`, also its dots off the indexes, and its share off the stored fingerprint: the
-   * disk is as if these writes had never been. What nobody else holds of the record may be gone for good, and what it said
-   * was deleted may come undone. `known`: the clock on that disk. False when there is no record to take.
+   * Corrupts a record on a disk. With `whole`, it also removes the record's dots from the indexes and its share from
+   * the stored fingerprint, as if the writes had never happened. Dots that no other replica has may be lost
+   * permanently, and the record's deletes may be undone. `known` is that disk's clock. Returns false if the disk has no
+   * user records.
    */
   rot(disk: SimulatedDisk, known: Clock, index: number, how: Rot, others: readonly SimulatedDisk[]): boolean {
     const rows = [...disk.range(ROWS, ROWS_END)].filter(([key]) => !key.startsWith(SYSTEM, ROWS.length));
@@ -418,15 +439,18 @@ export class Oracle {
     }
     disk.commit();
     disk.sync();
-    // What leaves no trace at all is what no single copy can know.
+    // A single replica cannot detect a loss that leaves no trace.
     const place = JSON.stringify(path);
     if (how !== 'whole' && entries.length > 0 && !findingsOn(disk).some((found) => found.endsWith(`at ${place}`)))
-      failure('DamageUnseen', `verify does not find that the record at ${place} is damaged`);
+      failure('DamageUnseen', `verify did not detect that the record at ${place} is corrupt.`);
     this.checkRot(others);
     return true;
   }
 
-  /** What a disk lost to rot, and none of these has any more, is gone for good: another crashed before it was durable there. */
+  /**
+   * Marks corrupted dots as permanently lost if none of `disks` has them, for example because a holder crashed before
+   * they were durable.
+   */
   checkRot(disks: readonly SimulatedDisk[]): void {
     for (const id of this.#rotted) if (!disks.some((disk) => this.#isOn(disk, id))) this.#rottenDots.add(id);
   }
@@ -436,9 +460,9 @@ export class Oracle {
     return rowOf(disk.get(ROWS + path)).entries.some((entry) => idOf(entry) === id);
   }
 
-  // ---------------------------------------------------------------- judging
+  // ---------------------------------------------------------------- checking
 
-  /** What the events of `clock` come to. */
+  /** Returns the expected result of the events in `clock`. */
   expect(clock: Clock): Expected {
     const live = new Set<DotId>();
     const counters = new Map<Path, bigint>();
@@ -460,17 +484,19 @@ export class Oracle {
     return { live, counters };
   }
 
-  /** Where those events are that live. */
+  /** Returns the paths of the live events. */
   pathsOf({ live }: Expected): Path[] {
     return Array.from(live, (id) => (this.#events.get(id) as SimulatedEvent).path);
   }
 
-  /** All durable events are in `clock`, but for those that a disk may have lost; and none that was never told is. */
+  /**
+   * Checks that `clock` has every durable event, except those that a disk may have lost, and no event lost in a crash.
+   */
   checkSurvivors(clock: Clock, who: string): void {
     let known = 0;
-    // A replica that finds events lost forgets what it does not hold, also what only it had ever heard of: events that were
-    // replaced, and deletes that were forgotten before.
-    // And of what a rotten disk lost, the other that had it may have crashed before it was durable there.
+    // A replica that detects lost events shrinks its clock to the dots it stores. That also forgets replaced events and
+    // pruned deletes, even if no other replica knew them. And the other holder of a corrupted dot may have crashed
+    // before the dot was durable there.
     const forgotten = new Set(this.#rottenDots);
     if (this.#rotten.size > 0) {
       for (const { id, entry, replaces } of this.#events.values())
@@ -479,20 +505,26 @@ export class Oracle {
     for (const event of this.#events.values()) {
       if (clock.has(event.actor, event.n)) known++;
       else if (!forgotten.has(event.id) && !event.mayBeLost && event.run.durable >= event.batch) {
-        failure('WriteLost', `${who} lacks ${this.nameOf(event.id)}, which was durable at ${event.run.name}`);
+        failure('WriteLost', `${who} lacks ${this.nameOf(event.id)}, which was durable on ${event.run.name}.`);
       }
     }
     for (const { actor, n, id, run } of this.#unadvertised.values()) {
       if (clock.has(actor, n))
-        failure('ToldBeforeDurable', `${who} claims ${this.nameOf(id)}, which ${run.name} lost, told to nobody`);
+        failure(
+          'ToldBeforeDurable',
+          `The clock of ${who} has ${this.nameOf(id)}, which ${run.name} lost before it was durable.`,
+        );
     }
     if (dotCountOf(clock) !== known)
-      failure('UnknownEvents', `the clock of ${who} has ${dotCountOf(clock)} events, of which ${known} happened`);
+      failure(
+        'UnknownEvents',
+        `The clock of ${who} has ${dotCountOf(clock)} events, but only ${known} of them happened.`,
+      );
   }
 
   /**
-   * The rows on `disk` are what is expected: exactly, or exactly the share of a leaf with `interests` (undefined: all,
-   * system records included).
+   * Checks that the rows on `disk` match `expected` exactly. For a leaf, pass its `interests` to check only its share.
+   * Without `interests`, all records are checked, including system records.
    */
   checkContents(disk: SimulatedDisk, expected: Expected, who: string, interests?: readonly string[] | null): void {
     let found = 0;
@@ -502,12 +534,12 @@ export class Oracle {
       if (isShare && path.startsWith(SYSTEM)) continue;
       const { entries } = rowOf(value);
       if (isShare && !isPathHeld(interests, path) && entries.length > 0)
-        failure('NotItsShare', `${who} holds a record outside its prefixes`);
+        failure('NotItsShare', `${who} stores a record outside its prefixes.`);
       for (const entry of entries) found += this.#checkEntry(path, entry, expected, who);
       const sum = expected.counters.get(path);
       if (sum === undefined || counterValue(entries) === sum || this.#rotten.size > 0) continue;
       if (!this.#excused.has(path) && !this.#mayHaveComeBack(path)) {
-        failure('CounterNotExact', `a counter at ${who} is ${counterValue(entries)} and must be ${sum}`);
+        failure('CounterNotExact', `A counter on ${who} is ${counterValue(entries)} but should be ${sum}.`);
       }
     }
     const wanted = isShare ? this.#share(expected.live, interests) : expected.live;
@@ -517,16 +549,20 @@ export class Oracle {
   #checkEntry(path: Path, entry: Entry, expected: Expected, who: string): number {
     const id = idOf(entry);
     const event = this.#events.get(id);
-    if (event === undefined) return failure('DotFromNowhere', `${who} holds ${this.nameOf(id)}, which never happened`);
+    if (event === undefined)
+      return failure('DotFromNowhere', `${who} stores ${this.nameOf(id)}, which never happened.`);
     const { kind, time, expires, body } = event.entry;
     const same = entry.kind === kind && entry.time === time && entry.expires === expires && isSame(entry.body, body);
     if (!same || event.path !== path)
-      failure('DotReused', `${who} holds ${this.nameOf(id)} with contents that its author did not give it`);
+      failure('DotReused', `${who} stores ${this.nameOf(id)} with contents that its author did not write.`);
     if (kind !== 'live') return 0;
     if (expected.live.has(id)) return 1;
-    // A replica that finds events lost forgets all that it no longer holds, what was replaced included: that may be undone.
+    // A replica that detects lost events also forgets which dots were replaced, so those dots may come back.
     if (this.#rotten.size > 0) return 0;
-    return failure('CameBack', `${who} holds ${this.nameOf(id)} live, although ${this.#replacersOf(id)} replaced it`);
+    return failure(
+      'CameBack',
+      `${who} stores ${this.nameOf(id)} as live, although ${this.#replacersOf(id)} replaced it.`,
+    );
   }
 
   #checkMissing(disk: SimulatedDisk, wanted: ReadonlySet<DotId>, who: string): void {
@@ -534,14 +570,14 @@ export class Oracle {
       if (this.#isOn(disk, id) || this.#rottenDots.has(id)) continue;
       if (this.mayRotSpread && this.#traceless.has(id)) continue;
       if (this.#isOverRot((this.#events.get(id) as SimulatedEvent).path)) continue;
-      // The removal that reached this record may have been lost itself, with its effect handed on by a later event.
+      // The event that removed this dot may itself have been lost, while a later event carried its effect.
       const { path } = this.#events.get(id) as SimulatedEvent;
       if (this.#excused.has(path) && this.#lostReplacers(id).length > 0) continue;
-      failure('Vanished', `${who} lacks ${this.nameOf(id)}, and no event that survives replaced it`);
+      failure('Vanished', `${who} lacks ${this.nameOf(id)}, and no surviving event replaced it.`);
     }
   }
 
-  /** Whoever lost a record and then hears of a new one there says by it that the lost dots were replaced. */
+  /** True if a lost record has a newer event. The replica that lost it then reports the lost dots as replaced. */
   #isOverRot(path: Path): boolean {
     const rot = this.#rotten.get(path);
     if (rot === undefined) return false;
@@ -567,7 +603,7 @@ export class Oracle {
     const names = [...this.#events.values()]
       .filter(({ replaces }) => replaces.includes(id))
       .map((e) => this.nameOf(e.id));
-    return names.length === 0 ? 'nothing known' : names.join(', ');
+    return names.length === 0 ? 'an unknown event' : names.join(', ');
   }
 }
 
@@ -581,8 +617,8 @@ export function liveOn(disk: SimulatedDisk): DotId[] {
 }
 
 /**
- * How many ghosts a disk holds that nobody can need once every member has them. A counter's mark is needed as long as
- * additions that it bears on are there; without `withMarks` marks do not count at all.
+ * Counts the tombstones on a disk that can be pruned once every member has them. A counter's reset tombstone is needed
+ * while its record has live additions. Reset tombstones are not counted at all without `withMarks`.
  */
 export function tombstonesOf(disk: SimulatedDisk, withMarks = true, withCausalContext = true): number {
   let count = 0;
@@ -597,7 +633,7 @@ export function tombstonesOf(disk: SimulatedDisk, withMarks = true, withCausalCo
   return count;
 }
 
-/** The latest time, `maxMs` or before, at which a record on this disk expires; 0 when none does. */
+/** Returns the latest expiry time on this disk that is at most `maxMs`, or 0 if there is none. */
 export function latestExpiry(disk: SimulatedDisk, maxMs: number): number {
   let latest = 0;
   for (const [, value] of disk.range(ROWS, ROWS_END)) {
@@ -607,7 +643,7 @@ export function latestExpiry(disk: SimulatedDisk, maxMs: number): number {
   return latest;
 }
 
-/** What an event at a counter means for its sum, from the row before it. */
+/** Derives a counter event's effect on the sum from the previous row. */
 function countingOf(
   entry: Entry,
   before: Row,

@@ -1,10 +1,10 @@
 /**
- * Runs the simulated processes, as src/node/node.ts runs a real one: a replica is made from its disk, told of the time, and asked
- * after every call what it wants done.
+ * Runs the simulated processes as src/node/node.ts runs a real one. It creates a replica from its disk, passes it the
+ * time, and carries out its effects after every call.
  *
- *     call ─▶ effects, in order ─▶ it has written: a batch is closed, now or a little later ─▶ durable, later still ─▶ effects
+ *     call ─▶ effects, in order ─▶ if it wrote, close the batch (now or later) ─▶ durable (later still) ─▶ effects
  *
- * A process is up or down, and may stand still for a while. Time passes only when somebody sets it.
+ * A process is up, down or paused. Time advances only when the caller sets `nowMs`.
  */
 import type { Effect, Now, Pace, Role } from '../protocol/terms.ts';
 import { documentsAt } from '../../crdts/chunk-path.ts';
@@ -19,19 +19,19 @@ import { SimulatedNode } from './simulated-node.ts';
 
 /** The wall clock at the beginning of every simulation: 2025-01-01. */
 const EPOCH_MS = 1_735_689_600_000;
-/** Two clocks that are this close show the same. */
+/** Wall clocks within this distance count as agreeing. */
 const ALIKE_MS = 10_000;
 
 const CLUSTER = '00112233445566778899aabbccddeeff';
 const NODE_NAMES = 'ABCDEFGHIJKLMNOPQRSTUVWXYZ';
 
-/** Of a removal, so that it takes a while. */
+/** Records per slice of a removal. It is small, so that a removal takes several turns. */
 const SLICE_RECORDS = 2;
 
-/** What is longer ago than these matters to nobody. */
+/** Only this many recent pauses are kept. Older ones cannot affect a liveness check. */
 const PAUSES_MAX = 64;
 
-/** Batches that one call may bring about. */
+/** The maximum number of batches that one call may cause. */
 const TURNS_MAX = 100;
 
 export type ReplicaMaker = (options: ReplicaOptions) => ReplicaCore;
@@ -40,7 +40,7 @@ export interface ProcessesOptions {
   readonly seed: number;
   readonly create: ReplicaMaker;
   readonly pace: Partial<Pace>;
-  /** How long a batch stays open, and how long the disk takes for it. */
+  /** How long a batch stays open. `syncMs` is the further time until it is durable. */
   readonly sealMs: number;
   readonly syncMs: number;
 }
@@ -50,11 +50,11 @@ export interface ProcessesParts {
   readonly detector: DetectorOptions;
   readonly oracle: Oracle;
   readonly carryOut: (node: SimulatedNode, effect: Effect) => void;
-  /** A replica was called, and has written something of a document. */
+  /** Called after a replica call that wrote a document record. */
   readonly documentChanged: (node: SimulatedNode) => void;
-  /** A store begins anew, in the place of one that has ended with its process. */
+  /** Called when an ephemeral node restarts and needs an empty store. */
   readonly emptied: (node: SimulatedNode) => void;
-  /** The process is gone, for whatever reason. */
+  /** Called when a process ends, for any reason. */
   readonly ended: (node: SimulatedNode) => void;
 }
 
@@ -70,19 +70,21 @@ const runOf = ({ index, name, isEphemeral }: Pick<SimulatedNode, 'index' | 'name
 export class Processes {
   nowMs = 0;
   readonly nodes: SimulatedNode[] = [];
-  /** What the replicas counted, over all their runs. */
+  /** The replicas' counts, summed over all their runs. */
   readonly counts = new Map<string, number>();
   readonly #parts: ProcessesParts;
-  /** What the oracle threw inside a replica, which may have caught it: a replica survives whatever a peer sends. */
+  /**
+   * An error that the oracle threw inside a replica. It is saved because replicas catch errors while handling messages.
+   */
   #found: unknown;
 
   constructor(parts: ProcessesParts) {
     this.#parts = parts;
   }
 
-  // ---------------------------------------------------------------- up and down
+  // ---------------------------------------------------------------- starting and stopping
 
-  /** A new machine, that starts at once. */
+  /** Adds a machine and starts its process. */
   add(role: Role, interests: readonly string[] | null = null, backup?: Backup, isEphemeral = false): SimulatedNode {
     const index = this.nodes.length;
     const run = runOf({ index, name: NODE_NAMES[index] ?? `N${index}`, isEphemeral });
@@ -92,7 +94,7 @@ export class Processes {
     return node;
   }
 
-  /** One that the oracle watches. */
+  /** Creates a disk that the oracle watches. */
   makeDisk(index: number, backup?: Backup): SimulatedDisk {
     return new SimulatedDisk(backup, (from, key, value) => {
       try {
@@ -121,7 +123,7 @@ export class Processes {
       options.create({
         store: node.disk,
         hash: cheapHash,
-        // As in a web page.
+        // Leaves run without the member-only parts, as in a web page.
         memberParts: node.role === 'leaf' ? null : memberParts,
         random: () => randomness.next(),
         randomBytes: (count) => names.bytes(count),
@@ -129,7 +131,7 @@ export class Processes {
         name: node.name,
         role: node.role,
         cluster: CLUSTER,
-        // Of a store that is there, leaving them out means: as before.
+        // An existing store keeps its previous interests if they are omitted, so request all keys explicitly.
         interests: node.interests ?? (node.role === 'leaf' && node.runCount > 1 ? [''] : undefined),
         pace: options.pace,
         detector,
@@ -140,7 +142,7 @@ export class Processes {
     this.after(node);
   }
 
-  /** A clean end: says goodbye, and everything becomes durable. */
+  /** Shuts down cleanly: notifies the peers and makes all writes durable. */
   stop(node: SimulatedNode): void {
     const { core } = node;
     if (core === null) return;
@@ -152,7 +154,7 @@ export class Processes {
     this.end(node);
   }
 
-  /** The process is gone. What was not durable is still on the disk. */
+  /** Ends the process. Non-durable writes stay on the disk. */
   end(node: SimulatedNode): void {
     this.#collectCounts(node);
     node.core = null;
@@ -186,10 +188,13 @@ export class Processes {
     return Math.floor(EPOCH_MS + this.nowMs + node.skewMs);
   }
 
-  /** The latest time that a node may go by to remove what has expired. Of a clock that shows what no other ever did, it is the true one. */
+  /**
+   * Returns the latest time that a node may assume when it deletes expired records. If no other node's wall clock ever
+   * agreed with its own, that is the true time.
+   */
   sureWallMs(node: SimulatedNode): number {
     const isAlone = (node.core?.memberIds().size ?? 0) <= 1;
-    // What another one has shown may be all that its peers have heard.
+    // Past skews count too, because a node may not have received a newer heartbeat.
     const isShared = this.nodes.some(
       (other) => other !== node && other.skews.some((skewMs) => Math.abs(skewMs - node.skewMs) <= ALIKE_MS),
     );
@@ -203,8 +208,8 @@ export class Processes {
   }
 
   /**
-   * Calls a replica; `after` has to follow. A replica never throws, whatever it is told; and what the oracle finds during a call
-   * keeps its name.
+   * Calls a replica. The caller must call `after` next. A replica must never throw, so any error becomes the failure
+   * `Threw`. A failure that the oracle finds during the call keeps its own code.
    */
   call<T>(node: SimulatedNode, work: (now: Now) => T): T {
     try {
@@ -222,7 +227,7 @@ export class Processes {
     }
   }
 
-  /** What a replica wants done after every call, in the order of its contract. */
+  /** Carries out a replica's effects after a call, in the order that its contract requires. */
   after(node: SimulatedNode): void {
     const { sealMs } = this.#parts.options;
     const core = node.core as ReplicaCore;
@@ -238,7 +243,7 @@ export class Processes {
         break;
       }
       this.#closeBatch(node);
-      if (turns > TURNS_MAX) failure('Restless', `${node.name} writes again whenever its writes are durable`);
+      if (turns > TURNS_MAX) failure('Restless', `${node.name} writes again every time its writes become durable.`);
     }
     if (node.id !== core.node) {
       node.id = core.node;
@@ -252,7 +257,7 @@ export class Processes {
     for (const effect of effects) this.#parts.carryOut(node, effect);
   }
 
-  /** One of its timers is due. */
+  /** Handles the node's timer that is due. */
   wake(node: SimulatedNode): void {
     const core = node.core as ReplicaCore;
     if (node.syncAtMs <= this.nowMs) this.#sync(node);
@@ -275,7 +280,7 @@ export class Processes {
     if (syncMs === 0 && !node.isDiskHeld) while (node.syncs.length > 0) this.#sync(node);
   }
 
-  /** The oldest batch becomes durable. */
+  /** Makes the oldest batch durable. */
   #sync(node: SimulatedNode): void {
     const { batch } = node.syncs.shift() as { batch: number };
     node.disk.sync();
@@ -283,7 +288,7 @@ export class Processes {
     this.call(node, (now) => (node.core as ReplicaCore).durable(batch, now));
   }
 
-  /** Everything written so far becomes durable now. */
+  /** Makes all writes so far durable. */
   syncAll(node: SimulatedNode): void {
     if (node.core === null) return;
     if (node.core.isDirty) this.#closeBatch(node);
@@ -291,14 +296,14 @@ export class Processes {
     this.after(node);
   }
 
-  // ---------------------------------------------------------------- what they say of themselves
+  // ---------------------------------------------------------------- status and counts
 
-  /** Of a node that is up. */
+  /** The node must be up. */
   statusOf(node: SimulatedNode): ReplicaStatus {
     return (node.core as ReplicaCore).status(this.now(node));
   }
 
-  /** How often something happened, in all runs so far. */
+  /** Returns a count summed over all runs so far. */
   countOf(name: string): number {
     return this.nodes.reduce(
       (sum, node) => sum + (node.core === null ? 0 : (this.statusOf(node).counts[name] ?? 0)),
@@ -306,7 +311,7 @@ export class Processes {
     );
   }
 
-  /** The counters of a process that ends, or of the moment, are added to those of the whole simulation. */
+  /** Adds a process's current counts to the simulation's totals. */
   #collectCounts(node: SimulatedNode): void {
     if (node.core !== null) this.collect(Object.entries(this.statusOf(node).counts));
   }

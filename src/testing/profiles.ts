@@ -1,8 +1,9 @@
 /**
- * Kinds of random clusters: each profile makes some rare interleaving likely. Uniform chance needs up to a million tries for
- * some rules of docs/internals/RULES.md; a tiny key space, slow links and few kinds of steps need thousands.
+ * Profiles of random clusters. Each one makes some rare interleaving likely. Uniformly random schedules need up to a
+ * million runs to exercise some rules of docs/internals/RULES.md. With a tiny key space, slow links and few kinds of
+ * steps, they need only thousands.
  *
- * How a schedule is drawn from one: random-schedule.ts.
+ * random-schedule.ts generates a schedule from a profile.
  */
 import type { Pace } from '../protocol/terms.ts';
 import type { Operation } from './operations.ts';
@@ -14,35 +15,35 @@ type OperationName = Operation['op'];
 export interface Profile {
   readonly members: readonly [number, number];
   readonly leaves: readonly [number, number];
-  /** Leaves come and go as pages do. */
+  /** Leaves start and stop like web pages. */
   readonly areVisits?: boolean;
   readonly steps: readonly [number, number];
-  /** At least this many writes and faults, whatever the dice say. */
+  /** The minimum number of writes and of faults, regardless of the weights. */
   readonly writesMin?: number;
   readonly faultsMin?: number;
-  /** The first letter of a key is what leaves' prefixes are about. */
+  /** Leaves' prefixes select keys by their first letter. */
   readonly keys: readonly string[];
-  /** Keys of one node each, by chance. */
+  /** Some writes go to a key that only the writing node uses. */
   readonly privateKeys?: boolean;
   readonly fields?: readonly string[];
   readonly latencies: readonly number[];
   readonly operations: Weights<OperationName>;
   readonly does: Weights<StepName>;
-  /** Chances of 0–1: a value lives for a while; an operation is one of several in a batch. */
+  /** The probability that a value expires. `batch` is the probability that a write has several operations. */
   readonly ttl?: number;
   readonly batch?: number;
-  /** Elements of a set at once, at most; for rounds that need several messages. */
+  /** The maximum number of set elements per operation, to produce rounds of several messages. */
   readonly bulk?: number;
-  /** Values are this long: a handful of them fill the window of a link, so that rounds stop and go. */
+  /** The size of values. A few large values fill a link's window, so that rounds stall and resume. */
   readonly bytes?: number;
-  /** Failure detection at ten times its pace, and members that dial each other for ever. */
+  /** Failure detection runs ten times as fast, and members keep dialling each other. */
   readonly verdicts?: boolean;
   /** Steps that come first. */
   readonly opening?: readonly Step[];
   readonly waits?: readonly number[];
 }
 
-/** Everything paced so that a second of virtual time holds many rounds, sweeps and checks. */
+/** Short intervals, so that one second of virtual time has many rounds, sweeps and checks. */
 const PACE: Pace = {
   roundDelayMs: 10,
   checkMs: 400,
@@ -52,14 +53,14 @@ const PACE: Pace = {
   scrubMs: 500,
 };
 
-/** Rounds and sweeps at every turn; rounds so slow that much happens in them. */
+/** The default pace, one with very frequent rounds and sweeps, and one with slow rounds that overlap many events. */
 export const PACES: readonly Pace[] = [
   PACE,
   { ...PACE, roundDelayMs: 6, sweepMs: 5 },
   { ...PACE, roundDelayMs: 50, sweepMs: 8 },
 ];
 
-/** A tenth of what a LAN has: suspect after 0.44 s, down after 1.44 s. */
+/** A tenth of the LAN timings: suspect after 0.44 s, down after 1.44 s. */
 export const LIVENESS_STATES: Pick<Setup, 'detector' | 'dialMs' | 'pace' | 'redialMs'> = {
   redialMs: null,
   pace: { ...PACE, silenceMs: 1_500 },
@@ -95,7 +96,7 @@ const MESSAGES: Weights<StepName> = { lose: 1, repeat: 1, garble: 1, refuse: 2, 
 const DISKS: Weights<StepName> = { 'hold-disk': 2, 'sync-disk': 2, crash: 3, start: 5, stop: 1 };
 
 export const PROFILES = {
-  /** The yardstick for speed: 3 replicas, at least 30 operations, at least 8 faults. */
+  /** The benchmark profile: 3 replicas, at least 30 operations and at least 8 faults. */
   small: {
     members: [3, 3],
     leaves: [0, 0],
@@ -122,7 +123,7 @@ export const PROFILES = {
     ttl: 0.1,
     batch: 0.1,
   },
-  /** One record, written and deleted over slow links: the interleavings of rounds. */
+  /** One record that is written and deleted over slow links, to interleave rounds. */
   tiny: {
     members: [2, 4],
     leaves: [0, 1],
@@ -133,7 +134,7 @@ export const PROFILES = {
     does: { ...NETWORK, break: 8, deliver: 14, hold: 8, release: 4, wait: 40 },
     waits: [0, 1, 5, 10, 15, 30, 60],
   },
-  /** Deletes of many records, forgotten as soon as may be, while somebody is away. */
+  /** Many deletes whose tombstones are pruned as early as possible, while a node is disconnected. */
   deletes: {
     members: [2, 4],
     leaves: [0, 2],
@@ -155,7 +156,7 @@ export const PROFILES = {
     does: { ...NETWORK, break: 12, partition: 8, heal: 2, wait: 40 },
     waits: [5, 20, 60, 200, 500],
   },
-  /** Rounds of several messages, with writes in the middle of them. */
+  /** Rounds of several messages, with concurrent writes. */
   bulk: {
     members: [2, 3],
     leaves: [0, 1],
@@ -166,7 +167,7 @@ export const PROFILES = {
     does: { ...NETWORK, ...MESSAGES, deliver: 15, break: 6, crash: 1, start: 2 },
     bulk: 40,
   },
-  /** Connections so slow that several rounds, pushes and old connections are under way at once. */
+  /** Links so slow that several rounds, pushes and old connections overlap. */
   slow: {
     members: [2, 4],
     leaves: [0, 2],
@@ -187,7 +188,7 @@ export const PROFILES = {
     does: { ...NETWORK, move: 10, crash: 2, stop: 3, start: 6, refuse: 2, forge: 1, wait: 40 },
     waits: [1, 5, 20, 60, 150],
   },
-  /** Leaves that come to hold other keys, now and again. */
+  /** Leaves that keep changing their prefixes. */
   prefixes: {
     members: [2, 3],
     leaves: [1, 3],
@@ -198,7 +199,7 @@ export const PROFILES = {
     does: { ...NETWORK, prefixes: 14, move: 8, crash: 2, stop: 2, start: 6, refuse: 1, wait: 40 },
     waits: [1, 5, 20, 60, 150],
   },
-  /** Documents that are changed and compacted everywhere, over slow links: nobody may ever read less than before. */
+  /** Documents that are changed and compacted on all nodes over slow links. Reads must stay monotonic. */
   documents: {
     members: [2, 4],
     leaves: [0, 2],
@@ -209,7 +210,7 @@ export const PROFILES = {
     does: { ...NETWORK, move: 4, stop: 1, start: 5, crash: 2, refuse: 2, deliver: 14, 'quorum-read': 4, wait: 40 },
     waits: [1, 5, 10, 30, 60, 150],
   },
-  /** As many leaves as pages on a busy day: they come, go, choose other keys, are put back to an older profile, and run twice. */
+  /** As many leaves as a busy site has pages. They start, stop, change prefixes and are restored to older states. */
   crowd: {
     members: [2, 3],
     leaves: [30, 120],
@@ -232,7 +233,7 @@ export const PROFILES = {
     },
     waits: [1, 5, 20, 60],
   },
-  /** Visits to a page, which keeps its store or nothing: each goes on in the seat of one before. */
+  /** Repeated visits to a page with a persistent or ephemeral store. Each visit reuses an earlier writer id. */
   visits: {
     members: [1, 3],
     leaves: [1, 3],
@@ -286,7 +287,7 @@ export const PROFILES = {
     does: { ...NETWORK, crash: 3, start: 6, backup: 8, restore: 4, clone: 1, wipe: 1, wait: 40 },
     waits: [1, 10, 30, 100],
   },
-  /** Records so large that a window holds five of them: rounds stop for acknowledgements, and are overtaken. */
+  /** Records so large that a window holds only five, so that rounds wait for acknowledgements and are overtaken. */
   windows: {
     members: [2, 3],
     leaves: [0, 1],
@@ -311,7 +312,7 @@ export const PROFILES = {
       { do: 'age', node: 1, runs: 25 },
     ],
   },
-  /** Disks that lose records without a trace: work for the guard. */
+  /** Disks that silently lose records, to exercise the consistency guard. */
   rot: {
     members: [2, 4],
     leaves: [0, 1],
@@ -351,7 +352,7 @@ export const PROFILES = {
     },
     waits: [5, 20, 100, 300],
   },
-  /** Sessions that go from member to member, also to one whose disk was put back. */
+  /** Sessions that move between members, including members that were restored from a backup. */
   sessions: {
     members: [2, 4],
     leaves: [0, 1],
@@ -362,7 +363,7 @@ export const PROFILES = {
     does: { ...NETWORK, session: 40, crash: 2, start: 8, stop: 2, backup: 4, restore: 2, wait: 40 },
     waits: [5, 20, 100, 300],
   },
-  /** What lies at a place is removed in slices, while others write there. */
+  /** Removals in slices, while other nodes write to the same place. */
   removals: {
     members: [2, 3],
     leaves: [0, 1],
@@ -376,7 +377,7 @@ export const PROFILES = {
     batch: 0.2,
     ttl: 0.05,
   },
-  /** Pauses, crashes and cuts, and who is held for what. */
+  /** Pauses, crashes and partitions, to exercise the failure detector. */
   verdicts: {
     members: [2, 7],
     leaves: [0, 1],
@@ -405,7 +406,7 @@ export const PROFILES = {
     verdicts: true,
     waits: [20, 100, 300, 800, 1_500],
   },
-  /** Few items, that several push, edit, move and delete at once. */
+  /** A few list items that several nodes push, edit, move and delete concurrently. */
   lists: {
     members: [2, 4],
     leaves: [0, 1],
@@ -434,7 +435,7 @@ export type ProfileName = keyof typeof PROFILES;
 
 export const PROFILE_NAMES = Object.keys(PROFILES) as ProfileName[];
 
-/** How often each profile is drawn when none is asked for. */
+/** The weight of each profile when the caller does not choose one. */
 export const SHARES: Record<ProfileName, number> = {
   small: 2,
   mixed: 3,

@@ -1,9 +1,10 @@
 /**
- * What quorums promise (docs/reference/CONSISTENCY.md), checked from outside: a write that was reported as acknowledged is durable at every
- * node that is named, and a read that begins afterwards sees it, if R + W > N and no membership changed in between.
+ * Checks the quorum guarantees (docs/reference/CONSISTENCY.md) from outside. An acknowledged write must be durable on
+ * every node that the acknowledgement names. A later read must see it if R + W > N and the membership has not changed.
  *
- * "Sees" is meant of every event: nothing that it replaced is live at the reader; and, of what is no delete, the reader's
- * coverage of the record contains it, or somebody who answered has an event that replaced it in turn (which may be forgotten by now).
+ * A read sees an event if no dot that the event replaced is live at the reader. Unless the event is a delete, the
+ * reader's coverage of the record must also contain it, or a responding node must have a later event that replaced it
+ * (which may have been pruned).
  */
 import type { Outcome, PathRange, RequestId } from '../protocol/terms.ts';
 import type { Dot } from '../../crdts/dot.ts';
@@ -19,14 +20,14 @@ export interface WrittenDot extends Dot {
 
 interface Write {
   readonly dots: readonly WrittenDot[];
-  /** Who counted when it began; nobody: that was not to be said. */
+  /** The members when the write began. Empty if the nodes disagreed. */
   readonly members: ReadonlySet<string>;
-  /** As was asked for; 0: a majority. */
+  /** The requested number of copies. 0 means a majority. */
   readonly copies: number;
 }
 
 interface AcknowledgedWrite extends Write {
-  /** On how many of those members. */
+  /** How many of `members` acknowledged it. */
   readonly countedCopies: number;
 }
 
@@ -34,16 +35,16 @@ interface Read {
   readonly range: PathRange;
   readonly members: ReadonlySet<string>;
   readonly copies: number;
-  /** Writes that had been acknowledged when it began. */
+  /** The number of writes acknowledged before the read began. */
   readonly before: number;
 }
 
 export interface QuorumPlatform {
-  /** False once somebody's disk went back, or two processes share an id: then nothing is promised. */
+  /** False once a disk was rolled back or two processes share an id, which voids the guarantees. */
   readonly isPromised: () => boolean;
   readonly hasDurable: (node: string, dot: Dot) => boolean;
   readonly nameOf: (dot: Dot) => string;
-  /** The dots that an event replaced, and those of the events that replaced it. */
+  /** Whether the event is a delete. */
   readonly isDelete: (dot: Dot) => boolean;
   readonly replacedBy: (dot: Dot) => readonly Dot[];
   readonly replacersOf: (dot: Dot) => readonly Dot[];
@@ -74,14 +75,14 @@ export class Quorums {
     this.#reads.set(`${who} ${request}`, { range, members, copies, before: this.#acknowledged.length });
   }
 
-  /** The process is gone, and what it waited for with it. */
+  /** Forgets the pending requests of a process that has ended. */
   ended(who: string): void {
     for (const requests of [this.#writes, this.#reads]) {
       for (const key of [...requests.keys()]) if (key.startsWith(`${who} `)) requests.delete(key);
     }
   }
 
-  /** `members`: who counts by now. */
+  /** Checks a request's outcome. `members` is the current membership. */
   outcome(who: string, outcome: Outcome, members: ReadonlySet<string>, disk: SimulatedDisk): void {
     const key = `${who} ${outcome.request}`;
     const write = this.#writes.get(key);
@@ -92,7 +93,10 @@ export class Quorums {
     this.#count(`quorum: ${what} ${outcome.isReached ? 'reached' : 'not reached'}`);
     if (!outcome.isReached || !this.#platform.isPromised()) return;
     if (outcome.required === null || outcome.acknowledged.length < outcome.required)
-      failure('QuorumTooSmall', `${who} reports ${outcome.acknowledged.length} of ${outcome.required} as enough`);
+      failure(
+        'QuorumTooSmall',
+        `${who} reported a quorum with only ${outcome.acknowledged.length} of ${outcome.required} acknowledgements.`,
+      );
     if (write !== undefined) this.#checkWrite(who, write, outcome, members);
     if (read !== undefined && textOf(read.members) === textOf(members)) this.#checkRead(who, read, outcome, disk);
   }
@@ -106,7 +110,7 @@ export class Quorums {
     for (const node of acknowledged) {
       for (const dot of write.dots) {
         if (hasDurable(node, dot)) continue;
-        failure('FalseAcknowledgement', `${who} counts node ${node}, which has no durable ${nameOf(dot)}`);
+        failure('FalseAcknowledgement', `${who} counted node ${node}, where ${nameOf(dot)} is not durable.`);
       }
     }
     if (textOf(write.members) !== textOf(members)) return;
@@ -120,7 +124,7 @@ export class Quorums {
     const engine = new Engine(disk);
     for (const write of this.#acknowledged.slice(0, before)) {
       if (members.size === 0 || textOf(write.members) !== textOf(members)) continue;
-      // Two majorities meet, whomever the nodes that asked for them have counted.
+      // Two majorities must intersect, whichever nodes the requesters counted.
       const isMajority = write.copies === 0 && copies === 0;
       if (!isMajority && !meets(write.countedCopies, countedCopies, members.size)) continue;
       for (const dot of write.dots) {
@@ -132,17 +136,20 @@ export class Quorums {
           row.entries.some((entry) => entry.kind === 'live' && entry.actor === actor && entry.n === n),
         );
         if (stale !== undefined)
-          failure('StaleRead', `${who} reads ${nameOf(stale)}, which ${nameOf(dot)} replaced, acknowledged before`);
+          failure(
+            'StaleRead',
+            `${who} reads ${nameOf(stale)}, which the previously acknowledged write ${nameOf(dot)} replaced.`,
+          );
         if (isDelete(dot) || engine.clock.has(dot.actor, dot.n) || causalContext?.has(dot.actor, dot.n) === true)
           continue;
         if (replacersOf(dot).some((later) => acknowledged.some((node) => hasDurable(node, later)))) continue;
-        failure('StaleRead', `${who} reads, and misses ${nameOf(dot)}, acknowledged before`);
+        failure('StaleRead', `A read on ${who} missed the previously acknowledged write ${nameOf(dot)}.`);
       }
     }
   }
 }
 
-/** Whoever asked may be none of them yet: its own copy is one that nobody else reckons with. */
+/** Counts only members. The requester may not be a member yet, and then other nodes do not count its copy. */
 const countOf = (members: ReadonlySet<string>, acknowledged: readonly string[]): number =>
   acknowledged.filter((node) => members.has(node)).length;
 

@@ -1,18 +1,21 @@
 /**
- * Random schedules, biased by a profile. A schedule is drawn from its seed and nothing else, so that a seed (and a profile) is all it takes to
- * see it again.
+ * Generates random schedules, biased by a profile. A schedule depends only on its seed and profile, so those are enough
+ * to reproduce it.
  */
 import type { Operation } from './operations.ts';
 import { PACES, type Profile, type ProfileName, PROFILES, SHARES, LIVENESS_STATES } from './profiles.ts';
 import { Random } from './random.ts';
 import type { Schedule, Setup, Step, StepName } from './schedule.ts';
 
-/** Of so many schedules one has traced writes. */
+/** One in this many schedules attaches trace context to its writes. */
 const TRACED_SEEDS = 5;
 
 const WAITS = [0, 1, 2, 5, 10, 20, 40, 100];
 
-/** The schedule of a seed; without a profile the seed chooses one. `members`: as many as that, and no leaves. */
+/**
+ * Generates the schedule for a seed. Without `profile`, the seed chooses one. With `members`, the cluster has exactly
+ * that many members and no leaves.
+ */
 export function randomSchedule(seed: number, profile?: ProfileName, members?: number): Schedule {
   const random = Random.of(seed, 0);
   const name = profile ?? random.weighted(SHARES);
@@ -70,7 +73,7 @@ class Generator {
       syncMs: random.pick([0, 0, 0, 1, 5]),
       redialMs: random.pick([null, 5, 50]),
       pace: random.pick(PACES),
-      // Not by a die of its own, which would turn all that were drawn so far into others.
+      // Derived from the seed, because drawing another random number would change every existing seed's schedule.
       ...(this.#seed % TRACED_SEEDS === 0 && { isTraced: true }),
       ...(this.#profile.verdicts === true ? LIVENESS_STATES : {}),
       ...(this.#profile.areVisits === true && this.#seed % 2 === 0 && { areLeavesFleeting: true }),
@@ -81,7 +84,7 @@ class Generator {
     const { steps, writesMin = 0, faultsMin = 0, does } = this.#profile;
     const count = this.#random.between(...steps);
     const drawn = Array.from({ length: count }, (_, i): StepName => {
-      // What has to be there at least is spread evenly over the whole.
+      // Spread the required writes and faults evenly over the schedule.
       if ((i * writesMin) % count < writesMin) return 'write';
       if (((i + (count >> 4)) * faultsMin) % count < faultsMin) return this.#random.pick(FAULT_STEPS);
       return this.#random.weighted(does);
@@ -113,7 +116,7 @@ class Generator {
     return { from, to: (from + 1 + this.#random.int(Math.max(1, this.#nodeCount - 1))) % this.#nodeCount };
   }
 
-  /** A page is closed, opened again, and writes once it has what there is. */
+  /** A page is closed, reopened, and writes after it has had time to sync. */
   #visit(): Step[] {
     const node = this.#setup.members + this.#random.int(this.#setup.leaves.length);
     const end: Step = this.#random.chance(0.1) ? { do: 'crash', node, kept: 0 } : { do: 'stop', node };
@@ -195,7 +198,7 @@ class Generator {
         };
       case 'prefixes': {
         const letters = [...new Set(this.#profile.keys.map((key) => key[0] as string))];
-        // Some inside others, too.
+        // Include nested prefixes too.
         const prefixes = [...letters, ...this.#profile.keys].filter((prefix) => random.chance(0.5 / prefix.length));
         const node = this.#setup.members + random.int(Math.max(1, this.#setup.leaves.length));
         return { do: name, node, prefixes: prefixes.length === 0 ? null : prefixes };
@@ -273,7 +276,7 @@ class Generator {
   #place(node: number): string {
     const random = this.#random;
     const { keys, privateKeys, fields = [], does } = this.#profile;
-    // Where they change, what a leaf does not hold at that moment is left out when its turn comes.
+    // If prefixes can change, writes to keys that the leaf does not hold are dropped when the step runs.
     const interests = does.prefixes === undefined ? (this.#setup.leaves[node - this.#setup.members] ?? null) : null;
     const shared = interests === null ? keys : keys.filter((key) => interests.some((prefix) => key.startsWith(prefix)));
     let at: string = random.pick(shared);

@@ -1,10 +1,12 @@
 /**
- * Luck from a seed: the same seed gives the same numbers, on every machine. Everything the simulator decides comes from here.
+ * A seeded random number generator. The same seed gives the same numbers on every machine. All of the simulator's
+ * randomness comes from here.
  *
- * Each node, connection and run draws from a source of its own (`Random.of(seed, …names)`), so that taking one step out of
- * a schedule changes as little as possible of what happens in the rest: that is what makes shrinking work.
+ * Each node, connection and run has its own generator (`Random.of(seed, …names)`). Removing one step from a schedule
+ * therefore changes the rest as little as possible, which shrinking depends on.
  *
- * mulberry32: 32 bits of state, one multiplication or two a number. Good enough to pick interleavings, and nothing else.
+ * The algorithm is mulberry32, with 32 bits of state and two multiplications per number. It is good enough to pick
+ * interleavings, but do not use it for anything else.
  */
 
 export class Random {
@@ -14,7 +16,7 @@ export class Random {
     this.#state = seed >>> 0;
   }
 
-  /** A source that depends on every one of `parts`, integers of any size. */
+  /** Creates a generator whose seed depends on all `parts`, which may be integers of any size. */
   static of(...parts: number[]): Random {
     let state = 0x9e3779b9;
     for (const part of parts) {
@@ -52,7 +54,7 @@ export class Random {
     return items[this.int(items.length)] as T;
   }
 
-  /** The name of an entry, drawn by the weights; at least one must be above 0. */
+  /** Picks a key with a probability proportional to its weight. At least one weight must be positive. */
   weighted<K extends string>(weights: Readonly<Partial<Record<K, number>>>): K {
     let total = 0;
     for (const name in weights) total += weights[name] as number;
@@ -74,12 +76,12 @@ export class Random {
   }
 }
 
-/** Of long bytes only so many at either end count: nobody here makes values that differ in the middle alone. */
+/** Only this many bytes at each end of a long input are hashed. Simulated values never differ only in the middle. */
 const ENDS = 256;
 
 /**
- * 128 bits that depend on every byte of short ones: what simulated replicas hash with, since a cryptographic hash would be a third of
- * the time of a run. No one forges anything here. (Four lanes of a multiply-xorshift, as in MurmurHash3.)
+ * The 128-bit hash of simulated replicas: four lanes of multiply-xorshift, as in MurmurHash3. A cryptographic hash
+ * would take a third of a run's time, and simulations contain no crafted collisions.
  */
 export function cheapHash(bytes: Uint8Array): Uint8Array {
   let a = 0x9e3779b9 ^ bytes.length;

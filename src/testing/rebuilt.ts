@@ -1,7 +1,7 @@
 /**
- * A saved disk, put together anew from what a full backup and an incremental one say of it: what the simulator restores, so that
- * all its oracle and invariants know of stores is asked of backups as well. A cold copy of the disk it is otherwise: the
- * same node, which does not know that it was restored.
+ * Rebuilds a saved disk from a full and an incremental backup of it. The simulator restores disks this way, so that the
+ * oracle and the invariants also test the backup code. In other respects the result is a cold copy: the node keeps its
+ * id and does not know that it was restored.
  */
 import { MemoryStore } from '../../crdts/memory.ts';
 import type { OrderedStore } from '../../crdts/store.ts';
@@ -15,8 +15,8 @@ import { failure } from './failure.ts';
 import { cheapHash } from './random.ts';
 
 /**
- * `earlier`: a backup of the same node that was taken before; null: none was. `hasRotted`: some disk has; one that cannot be
- * backed up for that reason is given back as it is.
+ * `earlier` is a previous backup of the same node, or null. `hasRotted` says that some disk has bit rot. A disk that
+ * cannot be backed up for that reason is returned unchanged.
  */
 export function rebuilt(saved: Backup, earlier: Backup | null, hasRotted: boolean): Backup {
   const disk = new SimulatedDisk(saved);
@@ -29,7 +29,7 @@ export function rebuilt(saved: Backup, earlier: Backup | null, hasRotted: boolea
   return new Map(copy.range('', '\u0100'));
 }
 
-/** null: one of the two is damaged, or the later is no continuation of the earlier, and a backup says so. */
+/** Returns null if the backup code reports that a disk is corrupt, or that `disk` does not continue `earlier`. */
 function attempt(disk: OrderedStore, earlier: OrderedStore | null, hasRotted: boolean): MemoryStore | null {
   const copy = new MemoryStore();
   const building = new Building(copy, cheapHash);
@@ -47,6 +47,6 @@ function attempt(disk: OrderedStore, earlier: OrderedStore | null, hasRotted: bo
     const { code } = error as HearsayError;
     if (code === 'BackupAhead' || code === 'StorageMissing') return null;
     if (hasRotted && (code === 'RecordDamaged' || code === 'BackupBroken')) return null;
-    return failure('BackupFailed', `a backup cannot be made or restored: ${String(error)}`);
+    return failure('BackupFailed', `A backup or restore failed: ${String(error)}`);
   }
 }

@@ -1,4 +1,4 @@
-/** The one place where the simulator meets the real replica. */
+/** The only place where the simulator constructs the real replica. */
 import { Replica } from '../replica/replica.ts';
 import type { ReplicaMaker } from './processes.ts';
 

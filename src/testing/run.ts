@@ -1,8 +1,9 @@
 /**
- * Runs one schedule: builds the cluster, takes the steps, ends all faults, and checks what must hold (docs/internals/TESTING.md).
+ * Runs one schedule: builds the cluster, executes the steps, ends all faults, and checks the invariants
+ * (docs/internals/TESTING.md).
  *
- * Every step is interpreted robustly, whatever is left of the schedule around it: numbers of nodes are taken modulo how
- * many there are, and a step that cannot be done does nothing.
+ * Every step is valid in any context, so that the shrinker can remove any other step. Node numbers are taken modulo the
+ * number of nodes, and a step that cannot be executed does nothing.
  */
 import { isCorruptionError } from '../../crdts/engine.ts';
 import { unreachable } from '../protocol/unreachable.ts';
@@ -19,36 +20,36 @@ import type { SimulatedNode } from './simulated-node.ts';
 import { type Tampering, tampered } from './tampering.ts';
 import { readFrame } from './wire.ts';
 
-/** Processes at once, clones included: more find nothing new and cost a mesh of connections. */
+/** The maximum number of processes, including clones. More find no new bugs, and a full mesh of them is slow. */
 const NODES_MAX = 8;
-/** Where the writes of `age` go; the first letter of a key is what leaves' prefixes are about. */
+/** The key prefix that `age` writes to. Leaves' prefixes select keys by their first letter. */
 const AGE_KEY = 'aged';
-/** The invariants are checked after each so many steps: more often finds a fault nearer to its cause, and costs time. */
+/** Steps between invariant checks. Checking more often finds a failure closer to its cause, but takes longer. */
 const CHECK_STEPS = 8;
 
 export interface RunOptions {
-  /** Another implementation of the replica; default: the real one. */
+  /** Creates each replica, to test another implementation. Default: the real replica. */
   readonly create?: ReplicaMaker | undefined;
-  /** Told the story of the run, line by line. Costs time. */
+  /** Receives a line-by-line trace of the run. Tracing slows the run down. */
   readonly tell?: ((line: string) => void) | undefined;
-  /** Told every message as well. */
+  /** Also trace every message. */
   readonly isTellingAll?: boolean | undefined;
-  /** Instead of the steps: what happens between the building of the cluster and the end of all faults. */
+  /** Runs instead of the schedule's steps, after the cluster is built and before the faults end. */
   readonly play?: ((cluster: Cluster) => void) | undefined;
-  /** A further check, after those that are always made. */
+  /** An additional check, run after the built-in ones. */
   readonly check?: ((cluster: Cluster) => void) | undefined;
 }
 
 export interface RunResult {
   readonly failure: SimulationFailure | null;
-  /** How often which step did something, and which branch of the replicas was reached. */
+  /** How often each kind of step had an effect, and how often each replica branch was reached. */
   readonly counts: ReadonlyMap<string, number>;
   readonly events: number;
   readonly messages: number;
   readonly bytes: number;
 }
 
-/** Never throws for what the replicas do: that is the result's `failure`. The same schedule gives the same result. */
+/** Runs a schedule deterministically. A replica's misbehaviour is returned as `failure`, never thrown. */
 export function runSchedule(schedule: Schedule, options: RunOptions = {}): RunResult {
   const counts = new Map<string, number>();
   const { create = createReplica, isTellingAll = false, tell } = options;
@@ -62,7 +63,7 @@ export function runSchedule(schedule: Schedule, options: RunOptions = {}): RunRe
     checkFinal(cluster);
     options.check?.(cluster);
   } catch (error) {
-    // Anything else is a mistake of the simulator itself.
+    // Any other error is a bug in the simulator.
     if (!(error instanceof SimulationFailure)) throw error;
     failure = error;
   }
@@ -77,7 +78,7 @@ export function runSchedule(schedule: Schedule, options: RunOptions = {}): RunRe
   };
 }
 
-/** The nodes, and the connections that are open at the start. */
+/** Creates the nodes and their initial connections. */
 function build(cluster: Cluster, { setup }: Schedule): void {
   for (let i = 0; i < setup.members; i++) cluster.processes.add('member');
   for (const interests of setup.leaves)
@@ -100,7 +101,7 @@ function play(cluster: Cluster, steps: readonly Step[], counts: Map<string, numb
   }
 }
 
-/** Tells and takes one step, the `index`-th of its schedule; every so often the invariants are checked as well. */
+/** Traces and executes the step at `index` of its schedule. Checks the invariants every `CHECK_STEPS` steps. */
 export function takeStep(cluster: Cluster, step: Step, index: number): boolean {
   if (cluster.tell !== undefined) cluster.tell(`${index + 1}. ${describeStep(cluster, step)}`);
   const isDone = take(cluster, step);
@@ -111,7 +112,7 @@ export function takeStep(cluster: Cluster, step: Step, index: number): boolean {
 const nodeAt = ({ nodes }: Cluster, index: number): SimulatedNode =>
   nodes[Math.abs(index) % nodes.length] as SimulatedNode;
 
-/** Takes one step; false when it could not be done and nothing happened. */
+/** Executes one step. Returns false if it could not be executed. */
 function take(cluster: Cluster, step: Step): boolean {
   switch (step.do) {
     case 'write':
@@ -261,7 +262,7 @@ function takeAt(cluster: Cluster, step: MachineStep, node: SimulatedNode): boole
 
 function holdOthers({ processes }: Cluster, node: SimulatedNode): boolean {
   const { core, interests } = node;
-  // One that is down is told when it starts.
+  // A stopped leaf gets its new prefixes when it starts.
   if (core === null) return true;
   processes.call(node, (now) => core.hold(interests ?? [''], now));
   processes.after(node);
@@ -276,13 +277,13 @@ function write(cluster: Cluster, step: Extract<Step, { do: 'write' }>): boolean 
     cluster.writes.write(node, edits);
     return true;
   } catch (error) {
-    // Whoever reads or writes a damaged record is told so.
+    // Reading or writing a corrupt record is expected to throw.
     if (cluster.disasters.hasRotted && isCorruptionError(error)) return false;
     throw error;
   }
 }
 
-/** What the operations come to at a node that takes writes; nothing where it does not. */
+/** Returns the operations' edits for the keys that the node holds, or none if the node cannot accept writes. */
 function heldEdits(cluster: Cluster, node: SimulatedNode, ops: readonly Operation[]): Edit[] {
   if (node.core === null || node.isLeaving || cluster.processes.isPaused(node)) return [];
   const host = cluster.writes.hostOf(node);
@@ -327,7 +328,7 @@ function partition(cluster: Cluster, step: Extract<Step, { do: 'partition' }>): 
   return true;
 }
 
-/** Delivers across all connections of the way, the oldest first. */
+/** Delivers messages on all connections from one node to another, oldest connection first. */
 function deliver(cluster: Cluster, step: Extract<Step, { do: 'deliver' }>): boolean {
   return onWay(cluster, step, (from, to) => {
     let delivered = 0;
@@ -350,7 +351,7 @@ function isNext(direction: Direction, type: MessageType): boolean {
   return bytes !== null && bytes !== undefined && readFrame(bytes)?.message?.type === type;
 }
 
-/** The message of that number, of those under way or yet to be sent. */
+/** Tampers with the message at the step's index, counting messages in flight and then future ones. */
 function tamper(cluster: Cluster, step: Extract<Step, { do: Tampering }>): boolean {
   if (step.do === 'forge') cluster.disasters.hasForged = true;
   return onWay(cluster, step, (from, to) => {
@@ -369,7 +370,7 @@ function tamper(cluster: Cluster, step: Extract<Step, { do: Tampering }>): boole
   });
 }
 
-/** The step in words, with names and circumstances. */
+/** Describes a step for the trace, with node names and context. */
 export function describeStep(cluster: Cluster, step: Step): string {
   const name = (index: number): string => nodeAt(cluster, index).name;
   switch (step.do) {
@@ -380,13 +381,13 @@ export function describeStep(cluster: Cluster, step: Step): string {
     case 'connect':
       return `${name(step.a)} connects to ${name(step.b)}`;
     case 'break':
-      return `the connection of ${name(step.a)} and ${name(step.b)} breaks; of what ${name(step.a)} had sent, ${step.arrives === 'none' ? 'nothing' : step.arrives} arrives`;
+      return `the connection between ${name(step.a)} and ${name(step.b)} breaks; ${step.arrives} of the messages in flight from ${name(step.a)} arrive`;
     case 'hold':
-      return `nothing gets from ${name(step.from)} to ${name(step.to)} any more`;
+      return `messages from ${name(step.from)} to ${name(step.to)} are held`;
     case 'release':
-      return `messages get from ${name(step.from)} to ${name(step.to)} again`;
+      return `messages from ${name(step.from)} to ${name(step.to)} are released`;
     case 'partition':
-      return `${step.nodes.map(name).join(', ')} ${step.oneWay ? 'cannot be heard by' : 'cut off from'} the others`;
+      return `${step.nodes.map(name).join(', ')} ${step.oneWay ? 'cannot send to' : 'cut off from'} the others`;
     case 'heal':
       return 'all partitions heal';
     case 'deliver':
@@ -394,23 +395,23 @@ export function describeStep(cluster: Cluster, step: Step): string {
     case 'lose':
     case 'repeat':
     case 'garble': {
-      const what = { lose: 'is lost', repeat: 'arrives twice', garble: 'has its bytes spoilt' }[step.do];
+      const what = { lose: 'is lost', repeat: 'arrives twice', garble: 'is corrupted' }[step.do];
       return `a message from ${name(step.from)} to ${name(step.to)} ${what}`;
     }
     case 'forge':
-      return `the leaf ${name(step.from)} sends ${name(step.to)} one record where it may not write`;
+      return `leaf ${name(step.from)} sends ${name(step.to)} a record at a path that it may not write`;
     case 'refuse':
-      return `one record on its way from ${name(step.from)} to ${name(step.to)} becomes unreadable`;
+      return `a record in flight from ${name(step.from)} to ${name(step.to)} becomes unreadable`;
     case 'latency':
       return `messages from ${name(step.from)} to ${name(step.to)} take ${step.ms} ms from now on`;
     case 'quorum-write':
-      return `${name(step.node)} ${step.ops.map(describeOperation).join(' and ')}, to be on ${copiesText(step.w)}${circumstances(cluster, nodeAt(cluster, step.node))}`;
+      return `${name(step.node)} ${step.ops.map(describeOperation).join(' and ')} and waits for ${copiesText(step.w)}${circumstances(cluster, nodeAt(cluster, step.node))}`;
     case 'quorum-read':
       return `${name(step.node)} reads ${step.key} from ${copiesText(step.r)}${circumstances(cluster, nodeAt(cluster, step.node))}`;
     case 'session':
-      return `a session goes on from ${name(step.from)} at ${name(step.to)}`;
+      return `a session moves from ${name(step.from)} to ${name(step.to)}`;
     case 'remove':
-      return `at ${name(step.by)} an operator removes ${name(step.node)}`;
+      return `an operator on ${name(step.by)} removes ${name(step.node)}`;
     case 'check':
       return 'the invariants are checked';
     case 'move':
@@ -427,15 +428,15 @@ function describeNodeStep(step: MachineStep, name: string): string {
     case 'leave':
       return `${name} begins to leave the cluster`;
     case 'rejoin':
-      return `${name}, which was removed, comes back under a new id`;
+      return `removed node ${name} rejoins under a new id`;
     case 'pause':
-      return `${name} stands still for ${step.ms} ms`;
+      return `${name} pauses for ${step.ms} ms`;
     case 'hold-disk':
       return `the disk of ${name} stalls: nothing becomes durable`;
     case 'sync-disk':
       return `the disk of ${name} syncs`;
     case 'crash':
-      return `${name} crashes; ${step.kept === 0 ? 'what was not durable is lost' : `${step.kept} batches had reached the disk untold`}`;
+      return `${name} crashes; ${step.kept === 0 ? 'writes that were not durable are lost' : `${step.kept} unacknowledged batches had reached the disk`}`;
     case 'stop':
       return `${name} stops`;
     case 'start':
@@ -445,15 +446,15 @@ function describeNodeStep(step: MachineStep, name: string): string {
     case 'restore':
       return `${name} is restored from its backup`;
     case 'clone':
-      return `the directory of ${name} is cloned, and the copy started`;
+      return `the directory of ${name} is cloned and the copy is started`;
     case 'wipe':
-      return `${name} loses its disk and begins anew`;
+      return `${name} loses its disk and restarts empty`;
     case 'rot':
-      return `the disk of ${name} ${step.whole ? 'loses a record without a trace' : step.garbled ? 'garbles a record' : 'loses a record'}`;
+      return `the disk of ${name} ${step.whole ? 'loses a record without a trace' : step.garbled ? 'corrupts a record' : 'loses a record'}`;
     case 'age':
       return `${name} restarts ${step.runs} times and writes each time`;
     case 'prefixes':
-      return `${name} is to hold ${step.prefixes === null ? 'all keys' : `the keys under ${step.prefixes.join(', ')}`}`;
+      return `${name} switches to ${step.prefixes === null ? 'all keys' : `the keys under ${step.prefixes.join(', ')}`}`;
     case 'skew':
       return `the wall clock of ${name} is off by ${step.ms} ms`;
     default:
@@ -463,13 +464,15 @@ function describeNodeStep(step: MachineStep, name: string): string {
 
 const copiesText = (copies: number): string => (copies === 0 ? 'a majority of the members' : `${copies} members`);
 
-/** Why what happens at this node may stay there: it is down, alone, or unheard. */
+/**
+ * Says why a write at this node may not spread: the node is down, has no connections, is cut off, or its disk stalls.
+ */
 function circumstances(cluster: Cluster, node: SimulatedNode): string {
   if (node.core === null) return ' (it is down)';
   const peers = cluster.network.connections.flatMap(({ ends }) =>
     ends.filter((end) => end.isOpen && end.node === node.index).map((end) => end.out.to),
   );
-  if (peers.length === 0) return ', connected to nobody';
+  if (peers.length === 0) return ' while disconnected';
   if (peers.every((peer) => cluster.ways.isHeld(node.index, peer))) return ' while cut off';
   return node.isDiskHeld ? ' while its disk stalls' : '';
 }

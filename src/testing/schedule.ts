@@ -1,11 +1,10 @@
 /**
- * A schedule: everything that happens to a simulated cluster, as plain data.
+ * A schedule is everything that happens to a simulated cluster, as plain data. Saved as JSON, it is a test case.
  *
- * Written as JSON it is a test case. It is interpreted robustly: whoever does not exist, is down or is not connected makes a
- * step do nothing, so that any part of a schedule is a schedule too. That is what lets a failing one be shrunk by leaving
- * steps out.
+ * A step does nothing if its node does not exist, is down or is not connected. Any subset of a schedule's steps is
+ * therefore a valid schedule, which lets the shrinker remove steps from a failing one.
  *
- * What a schedule does not say is decided from its seed: jitter, the replicas' luck, the names they take.
+ * The seed determines everything else: jitter, the replicas' randomness, and their ids.
  */
 import type { Pace } from '../protocol/terms.ts';
 import { HearsayError } from '../../crdts/error.ts';
@@ -15,9 +14,9 @@ import type { Operation } from './operations.ts';
 
 export interface Schedule {
   readonly format: 1;
-  /** What it is about; of kept schedules. */
+  /** For saved schedules: what the schedule tests. */
   readonly name?: string;
-  /** Of scripts: the branch that it is there to reach, by its name in `status().counts`. */
+  /** For scripts: the branch that the script must reach, by its name in `status().counts`. */
   readonly reaches?: string;
   readonly seed: number;
   readonly profile?: string;
@@ -26,33 +25,33 @@ export interface Schedule {
 }
 
 export interface Setup {
-  /** Nodes are numbered: members first, then leaves, then clones. */
+  /** The number of members. Nodes are numbered in this order: members, leaves, clones. */
   readonly members: number;
-  /** For each leaf its key prefixes; null: all keys. */
+  /** The key prefixes of each leaf. Null means all keys. */
   readonly leaves: readonly (readonly string[] | null)[];
-  /** The leaves' stores end with their processes, and they all have tokens of one kind. Default: each is kept. */
+  /** The leaves are ephemeral: their stores end with their processes, and they share one token. Default: false. */
   readonly areLeavesFleeting?: boolean;
-  /** Which connections are open at the start; each leaf has one, to a member. */
+  /** The initial connections between members. Except with `none`, each leaf is connected to one member. */
   readonly links: 'mesh' | 'line' | 'none';
-  /** How long a message is under way: this, up to `jitterMs` more each time, and up to `spreadMs` more by connection. */
+  /** The base message delay. Each message adds up to `jitterMs`, and each connection adds up to `spreadMs`. */
   readonly latencyMs: number;
   readonly jitterMs: number;
   readonly spreadMs?: number;
-  /** How long a replica's writes are collected before a batch is closed, and then until it is durable. 0: at once. */
+  /** How long a batch stays open. `syncMs` is the further time until it is durable. 0 means immediately. */
   readonly sealMs: number;
   readonly syncMs: number;
-  /** A broken connection is dialled again after this; null: not before the end. */
+  /** The delay before a broken connection is redialled. Null means not until the faults end. */
   readonly redialMs: number | null;
-  /** Members dial each other for ever, each of those it has no link with or suspects this often; absent: never. */
+  /** How often members dial the members that they suspect or have no link with. Default: never. */
   readonly dialMs?: number;
-  /** Every write is traced. Default: none is. */
+  /** Attach trace context to every write. Default: false. */
   readonly isTraced?: boolean;
   readonly pace: Partial<Pace>;
-  /** Over those of a LAN, with heartbeats so seldom that they hardly matter. */
+  /** Overrides of the failure detector's LAN settings. By default, heartbeats are so rare that they hardly matter. */
   readonly detector?: Partial<DetectorOptions>;
 }
 
-/** Messages under way from one node to another, over whatever connections. */
+/** A direction from one node to another, over all their connections. */
 interface Way {
   readonly from: number;
   readonly to: number;
@@ -65,82 +64,84 @@ interface OfNode {
 export type MessageType = Message['type'];
 
 export type Step =
-  /** Several operations are one batch. */
+  /** Writes the operations as one batch. */
   | ({ readonly do: 'write'; readonly ops: readonly Operation[] } & OfNode)
-  /** Everything at a place is removed, in slices as time passes. */
+  /** Removes everything at a place, in slices as time passes. */
   | ({ readonly do: 'empty'; readonly at: string } & OfNode)
   /** Time passes: messages arrive, timers fire, disks sync. */
   | { readonly do: 'wait'; readonly ms: number }
   | { readonly do: 'connect'; readonly a: number; readonly b: number }
   /**
-   * The oldest connection of the two breaks. Of what is under way from `a`, `arrives` still does; `b` notices behind it,
-   * `a` at once.
+   * Breaks the oldest connection between two nodes. `arrives` says how many of the messages in flight from `a` are
+   * still delivered. `a` notices the break immediately, and `b` after those messages.
    */
   | { readonly do: 'break'; readonly a: number; readonly b: number; readonly arrives: 'all' | 'half' | 'none' }
-  /** Nothing arrives this way until it is released; connections made meanwhile are held as well. */
+  /** Holds all messages in this direction until `release`, including those on new connections. */
   | ({ readonly do: 'hold' } & Way)
   | ({ readonly do: 'release' } & Way)
-  /** These nodes are cut off from all others, in both directions, or hear them and are not heard (`oneWay`). */
+  /** Cuts these nodes off from all others. With `oneWay`, they can still receive but cannot send. */
   | { readonly do: 'partition'; readonly nodes: readonly number[]; readonly oneWay?: boolean }
-  /** All that is held is released. */
+  /** Releases all held directions. */
   | { readonly do: 'heal' }
-  /** Messages arrive now, held or not: `count` of them, or (`until`) all before the next of that type. */
+  /** Delivers messages now, even if they are held: `count` of them, or all before the next one of type `until`. */
   | ({ readonly do: 'deliver'; readonly count?: number; readonly until?: MessageType } & Way)
-  /** One message of those under way is lost, arrives twice, or has its bytes spoilt. */
+  /** Drops, duplicates or corrupts one message. */
   | ({ readonly do: 'lose' | 'repeat' | 'garble'; readonly index: number } & Way)
-  /** In the first message with records, one record is made unreadable: the receiver has to refuse it alone. */
+  /** Makes one record unreadable in the next message with records. The receiver must reject only that record. */
   | ({ readonly do: 'refuse' } & Way)
-  /** In the first message of a leaf with records, one record is put where no leaf may write: the receiver has to notice. */
+  /**
+   * Moves one record in a leaf's next message with records to a path that no leaf may write. The receiver must notice.
+   */
   | ({ readonly do: 'forge' } & Way)
-  /** The process stands still, its machine does not: what is sent to it waits, and so does its disk. */
+  /** Pauses the process but not its machine. Incoming messages and disk syncs wait. */
   | ({ readonly do: 'pause'; readonly ms: number } & OfNode)
   | ({ readonly do: 'latency'; readonly ms: number } & Way)
-  /** Nothing becomes durable on this node until `sync-disk`, which also makes everything written so far durable. */
+  /** Nothing becomes durable on this node until `sync-disk`, which makes all writes so far durable. */
   | ({ readonly do: 'hold-disk' } & OfNode)
   | ({ readonly do: 'sync-disk' } & OfNode)
-  /** Power is gone. `kept`: how many batches that nobody was told of had reached the disk all the same. */
+  /** A power failure. `kept` is the number of unacknowledged batches that had reached the disk anyway. */
   | ({ readonly do: 'crash'; readonly kept: number } & OfNode)
-  /** A clean end. */
+  /** A clean shutdown. */
   | ({ readonly do: 'stop' } & OfNode)
   | ({ readonly do: 'start' } & OfNode)
   | ({ readonly do: 'backup' } & OfNode)
-  /** Crashes, and comes back with the disk as it was at the last `backup` (nothing, without one). */
+  /** Crashes the node and restarts it from its last `backup`. Does nothing if there is no backup. */
   | ({ readonly do: 'restore' } & OfNode)
-  /** A copy of the durable directory is started as a further process. */
+  /** Starts another process from a copy of the node's durable data. */
   | ({ readonly do: 'clone' } & OfNode)
-  /** The disk is lost; the node begins anew. */
+  /** The node loses its disk and restarts empty. */
   | ({ readonly do: 'wipe' } & OfNode)
   /**
-   * The disk of a node that is down loses one record, as bit rot would have it: the record alone, `whole`: with all that
-   * is derived from it, or `garbled`: its bytes become others.
+   * Simulates bit rot in one record of a stopped node. By default only the row is lost. With `whole`, all derived data
+   * is lost too. With `garbled`, the row's bytes become garbage.
    */
   | ({ readonly do: 'rot'; readonly index: number; readonly whole: boolean; readonly garbled?: boolean } & OfNode)
-  /** The node restarts so many times, with a write each time: as many actors more. */
+  /** Restarts the node `runs` times with a write each time, which creates that many actors. */
   | ({ readonly do: 'age'; readonly runs: number } & OfNode)
   /** The node's wall clock is off by `ms` from now on. */
   | ({ readonly do: 'skew'; readonly ms: number } & OfNode)
-  /** A member leaves the cluster, once others have everything; then its process ends. */
+  /** A member leaves the cluster once the others have its data, and its process ends. */
   | ({ readonly do: 'leave' } & OfNode)
-  /** An operator at `by` removes a member, reachable or not. */
+  /** An operator on node `by` removes a member, even if it is reachable. */
   | ({ readonly do: 'remove'; readonly by: number } & OfNode)
-  /** A member that was removed, and knows it, comes back under a new id. */
+  /** A member that knows that it was removed rejoins under a new id. */
   | ({ readonly do: 'rejoin' } & OfNode)
-  /** As `write`, and waits until `w` members have it. 0: a majority. */
+  /** Like `write`, but waits until `w` members have the write. 0 means a majority. */
   | ({ readonly do: 'quorum-write'; readonly ops: readonly Operation[]; readonly w: number } & OfNode)
-  /** Brings what `r` members have under a key to the node. 0: a majority. */
+  /** Reads a key from `r` members. 0 means a majority. */
   | ({ readonly do: 'quorum-read'; readonly key: string; readonly r: number } & OfNode)
-  /** Somebody who has read all there is at one member goes on at another replica. */
+  /** A session that has read everything on one member continues on another replica. */
   | ({ readonly do: 'session' } & Way)
-  /** A leaf leaves all members and connects to this one. */
+  /** A leaf disconnects from all members and connects to member `to`. */
   | { readonly do: 'move'; readonly leaf: number; readonly to: number }
-  /** A leaf is to hold the keys with these prefixes from now on; null: all. */
+  /** Changes a leaf's prefixes. Null means all keys. */
   | ({ readonly do: 'prefixes'; readonly prefixes: readonly string[] | null } & OfNode)
-  /** The invariants are checked now, and not only where the interpreter does it by itself. */
+  /** Checks the invariants now, in addition to the periodic checks. */
   | { readonly do: 'check' };
 
 export type StepName = Step['do'];
 
-/** Steps that are faults, for counting: what a network, a disk, a clock or an operator does to us. */
+/** The steps that count as faults of the network, a disk, a wall clock or an operator. */
 export const FAULTS: ReadonlySet<StepName> = new Set<StepName>([
   'break',
   'hold',
@@ -163,7 +164,7 @@ export const FAULTS: ReadonlySet<StepName> = new Set<StepName>([
   'remove',
 ]);
 
-/** Every kind of step, which the compiler holds complete. */
+/** All step names. The compiler checks that the list is complete. */
 export const STEP_NAMES = Object.keys({
   write: 0,
   empty: 0,
@@ -205,7 +206,9 @@ export const STEP_NAMES = Object.keys({
   check: 0,
 } satisfies Record<StepName, 0>) as StepName[];
 
-/** A kept schedule, from its JSON. Throws `InvalidSchedule` for what is none; what steps say is judged when they run. */
+/**
+ * Parses a saved schedule. Throws `InvalidSchedule` for a wrong structure. It does not validate the steps' arguments.
+ */
 export function parseSchedule(text: string): Schedule {
   const schedule = parseJson(text) as Partial<Schedule> | null;
   const isOne =
@@ -217,18 +220,21 @@ export function parseSchedule(text: string): Schedule {
     Array.isArray(schedule.steps) &&
     schedule.steps.every((step) => STEP_NAMES.includes((step as Partial<Step>).do as StepName));
   if (isOne) return schedule as Schedule;
-  throw new HearsayError('InvalidSchedule', 'this is no schedule: save one with formatSchedule');
+  throw new HearsayError(
+    'InvalidSchedule',
+    'The JSON does not have the structure of a schedule. Save schedules with formatSchedule.',
+  );
 }
 
 function parseJson(text: string): unknown {
   try {
     return JSON.parse(text);
   } catch (error) {
-    throw new HearsayError('InvalidSchedule', 'this is no schedule, since it is no JSON', {}, error);
+    throw new HearsayError('InvalidSchedule', 'The text is not valid JSON.', {}, error);
   }
 }
 
-/** As JSON, a step a line. */
+/** Formats a schedule as JSON, with one step per line. */
 export function formatSchedule(schedule: Schedule): string {
   const { steps, ...head } = schedule;
   const lines = steps.map((step) => `    ${JSON.stringify(step)}`);

@@ -1,9 +1,9 @@
 /**
- * Scripted schedules: each brings about, on purpose, an interleaving that chance seldom finds and that a rule of
- * docs/internals/RULES.md is there for. Without the rule it fails; test/testing/mutants.test.ts sees to that.
+ * Scripted schedules. Each one forces an interleaving that random schedules rarely find and that a rule in
+ * docs/internals/RULES.md exists for. test/testing/mutants.test.ts checks that the script fails without the rule.
  *
- * The recurring trick: a direction is held, and `deliver … until` lets a peer's clock through but not its records, so that
- * somebody knows of events that it has not got.
+ * Most use the same technique: hold a direction, then use `deliver … until` to let a peer's clock through but not its
+ * records. The receiver then knows of events that it does not have.
  */
 import type { Pace } from '../protocol/terms.ts';
 import type { Operation } from './operations.ts';
@@ -43,13 +43,13 @@ const disconnect = (a: number, b: number): Step => ({ do: 'break', a, b, arrives
 const hold = (from: number, to: number): Step => ({ do: 'hold', from, to });
 const release = (from: number, to: number): Step => ({ do: 'release', from, to });
 
-/** All connected, and everybody knows everybody. */
+/** Connects A, B and C, and waits until they know each other. */
 const MESH: readonly Step[] = [connect(A, B), connect(A, C), connect(B, C), wait(60)];
 
-/** All messages before the next of that type arrive, although the way is held. */
+/** Delivers all messages before the next one of that type, even if the direction is held. */
 const deliver = (from: number, to: number, until: MessageType): Step => ({ do: 'deliver', from, to, until });
 
-/** `to` connects to `from` and comes to know its clock; no record arrives, so it does not even know that `from` is a member. */
+/** Connects the nodes so that `to` learns the clock of `from` but gets no record, not even its membership. */
 const unmet = (from: number, to: number): Step[] => [
   hold(from, to),
   connect(from, to),
@@ -59,7 +59,7 @@ const unmet = (from: number, to: number): Step[] => [
   deliver(from, to, 'records'),
 ];
 
-/** The same with time for `to` to think about it. */
+/** Like `unmet`, and gives `to` time to act on the clock. */
 const clockOnly = (from: number, to: number): Step[] => [...unmet(from, to), wait(30)];
 
 const set = (value: number): Operation => ({ op: 'set', at: 'x', value });
@@ -78,13 +78,13 @@ export const SCRIPTS: readonly Schedule[] = [
       ...MESH,
       write(A, add(5)),
       wait(60),
-      // A adds once more, unheard; B resets what it has seen; C takes the mark to A.
+      // A adds again while cut off. B resets what it has seen. C carries the reset tombstone to A.
       disconnect(A, B),
       hold(A, C),
       write(A, add(2)),
       write(B, reset),
       wait(60),
-      // B learns that A has the mark, as everybody has, and not yet what A added: the mark must stay.
+      // B learns that all members have the reset tombstone, but lacks A's addition, so it must keep the tombstone.
       ...clockOnly(A, B),
       release(A, B),
       release(A, C),
@@ -101,18 +101,19 @@ export const SCRIPTS: readonly Schedule[] = [
       write(A, add(5)),
       wait(60),
       { do: 'backup', node: A },
-      // A adds once more, and only C hears of it.
+      // A adds again, and only C receives it.
       disconnect(A, B),
       disconnect(B, C),
       write(A, add(2)),
       wait(60),
       disconnect(A, C),
       write(B, reset),
-      // C gets the mark, and B learns that it has it, but not what else C has.
+      // C gets the reset tombstone. B learns that C has it, but does not get C's other events.
       ...clockOnly(C, B),
       disconnect(C, B),
       ...clockOnly(C, B),
-      // A comes back without its last addition, under another actor; it gets the mark from B, which hears all that A has.
+      // A is restored without its last addition, under a new actor. It gets the tombstone from B, and B gets all of A's
+      // events.
       { do: 'restore', node: A },
       connect(A, B),
       wait(100),
@@ -132,7 +133,7 @@ export const SCRIPTS: readonly Schedule[] = [
       wait(60),
       write(A, set(1)),
       wait(60),
-      // C overwrites it while B is away, and then deletes it, which nobody hears yet.
+      // C overwrites the value while B is disconnected, then deletes it while its messages are held.
       disconnect(B, A),
       disconnect(B, C),
       write(C, set(2)),
@@ -141,11 +142,11 @@ export const SCRIPTS: readonly Schedule[] = [
       hold(C, D),
       hold(A, D),
       write(C, unset),
-      // A's round to B waits a while with what others wrote; the delete comes to A before it is sent.
+      // A's round to B delays other nodes' events. The delete reaches A before the round sends the record.
       connect(A, B),
       wait(4),
       { do: 'deliver', from: C, to: A, count: 9 },
-      // B must not come out of it with D's clock and the value that C has overwritten.
+      // B must not end up with D's clock and the value that C overwrote.
       wait(16),
       { do: 'check' },
     ],
@@ -160,7 +161,7 @@ export const SCRIPTS: readonly Schedule[] = [
       wait(200),
       write(F, set(1)),
       wait(100),
-      // B has it from F, C and D from B. F and A do not get to know that these three are members.
+      // B gets the value from F, and C and D get it from B. F and A never learn that these three are members.
       ...unmet(B, F),
       wait(150),
       connect(B, C),
@@ -168,22 +169,22 @@ export const SCRIPTS: readonly Schedule[] = [
       wait(300),
       ...unmet(C, A),
       hold(A, C),
-      // E, who has never seen any of this, writes concurrently; D has both values then.
+      // E has seen none of this and writes concurrently. D then has both values.
       disconnect(B, D),
       write(E, set(2)),
       connect(E, D),
       wait(250),
       disconnect(E, D),
-      // F deletes the first one. F and A forget the ghost as soon as both have it, B keeps it for C and D.
+      // F deletes the first value. F and A prune the tombstone once both have it. B keeps it for C and D.
       hold(B, C),
       write(F, unset),
       wait(15),
-      // C gets E's value from A, by which it knows that the first one is gone; the round breaks off.
+      // C gets E's value from A, which shows that the first value is gone. The round is interrupted.
       connect(E, A),
       wait(250),
       deliver(A, C, 'alive'),
       disconnect(A, C),
-      // Then B's ghost comes to C, and C has to hand it on to D.
+      // Then B's tombstone reaches C, and C must pass it on to D.
       release(B, C),
       wait(250),
       connect(C, D),
@@ -200,14 +201,14 @@ export const SCRIPTS: readonly Schedule[] = [
       wait(300),
       write(B, set(1)),
       wait(200),
-      // C learns of it from A, which does not get to know C; and D from C.
+      // C gets the value from A, which never learns that C is a member. D gets it from C.
       ...unmet(C, A),
       wait(300),
       connect(C, D),
       wait(500),
       disconnect(C, D),
       disconnect(A, C),
-      // B deletes it. A begins a round to C, and forgets the ghost before the round gets there.
+      // B deletes it. A starts a round to C, and prunes the tombstone before the round reaches it.
       hold(B, A),
       write(B, unset),
       wait(20),
@@ -218,7 +219,7 @@ export const SCRIPTS: readonly Schedule[] = [
       { do: 'deliver', from: B, to: A, count: 9 },
       deliver(C, A, 'records'),
       wait(300),
-      // C has the delete and no ghost; D still has the value.
+      // C's clock has the delete, but C has no tombstone. D still has the value.
       disconnect(A, C),
       connect(C, D),
       wait(400),
@@ -236,11 +237,11 @@ export const SCRIPTS: readonly Schedule[] = [
       wait(400),
       write(A, set(1)),
       wait(400),
-      // While the leaf is away B deletes it, both members have that, and forget the ghost.
+      // While the leaf is disconnected, B deletes the value, and both members prune the tombstone.
       disconnect(A, C),
       { do: 'quorum-write', node: B, ops: [unset], w: 2 },
       wait(400),
-      // The leaf reads before a round of A, which waits a while with what B wrote, tells it.
+      // The leaf reads before it learns of the delete, because A's round delays B's events.
       connect(A, C),
       { do: 'quorum-read', node: C, key: 'x', r: 1 },
       wait(20),
@@ -264,7 +265,7 @@ export const SCRIPTS: readonly Schedule[] = [
       { do: 'backup', node: D },
       write(B, unset),
       wait(600),
-      // Both come back as they were, with equal clocks. One of them reads, and no round is complete yet.
+      // Both are restored with equal clocks. One of them reads before any round has completed.
       { do: 'restore', node: C },
       { do: 'restore', node: D },
       connect(A, C),

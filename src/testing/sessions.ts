@@ -1,8 +1,8 @@
 /**
- * What sessions promise (docs/reference/CONSISTENCY.md), checked from outside: once another replica takes the token of a session, nothing that can
- * be read there is older than what the session could read where it was.
+ * Checks the session guarantees (docs/reference/CONSISTENCY.md) from outside. Once a replica accepts a session token,
+ * nothing readable there may be older than what the session could read on its previous replica.
  *
- * Older is a value that had been replaced there, and a value that is missing without anything having replaced it.
+ * A record is older if it has a value that the previous replica had replaced, or lacks a value that nothing replaced.
  */
 import type { Outcome, RequestId } from '../protocol/terms.ts';
 import { Engine, PATHS_END } from '../../crdts/engine.ts';
@@ -11,22 +11,22 @@ import type { Entry } from '../../crdts/record.ts';
 import { type Backup, SimulatedDisk } from './disk.ts';
 import { failure } from './failure.ts';
 
-/** Users' paths come behind those of the store itself. */
+/** User paths sort after system paths. */
 const FIRST_PATH: Path = '\x02';
 
 export interface SessionPlatform {
-  /** False while something is wrong that no session can know of. */
+  /** False after a fault that sessions cannot detect. */
   readonly isPromised: () => boolean;
-  /** A disk may have lost events of this record that nobody else had. */
+  /** A disk may have lost events of this record that no other replica had. */
   readonly isExcused: (path: Path) => boolean;
   readonly nameOf: (entry: Entry) => string;
-  /** One of these nodes has, durable, an event that replaced this one. */
+  /** Whether one of these nodes durably has an event that replaced this entry. */
   readonly isReplacedAt: (entry: Entry, nodes: readonly string[]) => boolean;
 }
 
 export class Sessions {
   readonly #platform: SessionPlatform;
-  /** What could be read where the session was, by who waits for it. */
+  /** The state of each session's previous replica, by waiting node and request. */
   readonly #seen = new Map<string, Backup>();
   readonly counts = new Map<string, number>();
 
@@ -38,12 +38,15 @@ export class Sessions {
     this.#seen.set(`${who} ${request}`, seen);
   }
 
-  /** The process is gone, and what it waited for with it. */
+  /** Forgets the pending requests of a process that has ended. */
   ended(who: string): void {
     for (const key of [...this.#seen.keys()]) if (key.startsWith(`${who} `)) this.#seen.delete(key);
   }
 
-  /** `holds`: what the replica on `disk` has of all paths. False when nobody went on with a session under this request. */
+  /**
+   * Checks a request's outcome. `holds` says which paths the replica replicates. Returns false for a non-session
+   * request.
+   */
   outcome(
     who: string,
     { request, isReached, acknowledged }: Outcome,
@@ -68,7 +71,7 @@ export class Sessions {
     disk: SimulatedDisk,
   ): void {
     const { isExcused, isReplacedAt, nameOf } = this.#platform;
-    // Of an open batch the clock is written last.
+    // An open batch writes its clock last, so read the durable state.
     const [there, here] = [new Engine(before), new Engine(new SimulatedDisk(disk.backup()))];
     const paths = new Set(
       [there, here].flatMap((engine) => [...engine.rows(FIRST_PATH, PATHS_END)].map(([path]) => path)),
@@ -82,19 +85,19 @@ export class Sessions {
       if (stale !== undefined)
         failure(
           'SessionBackwards',
-          `a session at ${who} reads ${nameOf(stale)}, which was replaced where it was before`,
+          `A session on ${who} reads ${nameOf(stale)}, which its previous replica had replaced.`,
         );
-      // Of a record that is gone at whoever was asked, nothing is told: nothing is there.
+      // A queried node sends nothing for a record that it has deleted, so also accept a replacement there.
       const lost = missingFrom(old.entries, now.entries).find(
         (entry) => !here.coverage(now, path).has(entry.actor, entry.n) && !isReplacedAt(entry, asked),
       );
       if (lost !== undefined)
-        failure('SessionBackwards', `a session at ${who} misses ${nameOf(lost)}, which it has read`);
+        failure('SessionBackwards', `A session on ${who} is missing ${nameOf(lost)}, which it had already read.`);
     }
   }
 }
 
-/** Live dots of `entries` that the others have not. */
+/** Returns the live entries in `entries` that are not in `others`. */
 const missingFrom = (entries: readonly Entry[], others: readonly Entry[]): Entry[] =>
   entries.filter(
     (entry) => entry.kind === 'live' && !others.some(({ actor, n }) => actor === entry.actor && n === entry.n),

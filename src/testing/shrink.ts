@@ -1,19 +1,19 @@
 /**
- * Shrinking: from a schedule that fails to a short one that fails alike, by leaving things out and trying again.
+ * Shrinks a failing schedule to a short one that fails in the same way.
  *
- * Delta debugging (Zeller, Hildebrandt, *Simplifying and isolating failure-inducing input*, 2002) over the steps, then
- * over what is in them: nodes, waits, batches, delays. Every part of a schedule is a schedule (schedule.ts), so there is
- * nothing to repair in between.
+ * It uses delta debugging (Zeller, Hildebrandt, *Simplifying and isolating failure-inducing input*, 2002), first on the
+ * steps and then on their details: nodes, waits, batches and delays. Any subset of the steps is a valid schedule
+ * (schedule.ts), so candidates need no repair.
  */
 import type { Schedule, Setup, Step } from './schedule.ts';
 
-/** True when a schedule fails in the way that is being chased. */
+/** Returns true if the schedule still has the failure under investigation. */
 export type StillFails = (schedule: Schedule) => boolean;
 
-/** A few seconds' worth. */
+/** This many runs take a few seconds. */
 const TRIES_MAX = 4_000;
 
-/** Tries `triesMax` schedules at most. */
+/** Returns the smallest failing schedule found within `triesMax` runs. */
 export function shrink(schedule: Schedule, stillFails: StillFails, triesMax = TRIES_MAX): Schedule {
   let tries = 0;
   const fails: StillFails = (candidate) => tries++ < triesMax && stillFails(candidate);
@@ -27,7 +27,7 @@ export function shrink(schedule: Schedule, stillFails: StillFails, triesMax = TR
   }
 }
 
-/** Leaves out as many steps as it can: halves first, single ones last. */
+/** Removes as many steps as possible, first in halves and finally one by one. */
 function withFewerSteps(schedule: Schedule, fails: StillFails): Schedule {
   let best = schedule;
   for (let size = Math.ceil(best.steps.length / 2); size >= 1; size = size === 1 ? 0 : Math.ceil(size / 2)) {
@@ -42,7 +42,7 @@ function withFewerSteps(schedule: Schedule, fails: StillFails): Schedule {
 
 function withSimplerSetup(schedule: Schedule, fails: StillFails): Schedule {
   let best = schedule;
-  /** Values of one field, the simplest first: it gets the first one that will do, and is not tried beyond what it has. */
+  /** Tries the values for a field, simplest first, and keeps the first that still fails. Stops at the current value. */
   const simplify = <Field extends keyof Setup>(field: Field, ...simplest: Setup[Field][]): void => {
     const had = JSON.stringify(best.setup[field]);
     for (const value of simplest) {
@@ -59,7 +59,7 @@ function withSimplerSetup(schedule: Schedule, fails: StillFails): Schedule {
       'leaves',
       best.setup.leaves.filter((_, k) => k !== i),
     );
-  // Leaving out a member renumbers all nodes behind it: the steps move along.
+  // Removing a member renumbers the later nodes, so the steps are renumbered too.
   for (let i = best.setup.members - 1; i >= 0; i--) {
     const candidate = withoutMember(best, i);
     if (candidate !== null && fails(candidate)) best = candidate;
@@ -95,7 +95,7 @@ function withoutMember(schedule: Schedule, gone: number): Schedule | null {
   return { ...schedule, setup: { ...setup, members: setup.members - 1 }, steps: kept };
 }
 
-/** Shorter waits, smaller batches, plainer faults. */
+/** Tries shorter waits, smaller batches and simpler faults. */
 function withSimplerSteps(schedule: Schedule, fails: StillFails): Schedule {
   let best = schedule;
   for (let i = 0; i < best.steps.length; i++) {

@@ -1,8 +1,9 @@
 /**
- * Many schedules: random ones from consecutive seeds, and the kept ones; what failed, shrunk, and what was reached.
+ * Runs many schedules: the saved ones, then random ones from consecutive seeds. Reports the shrunk failures and a
+ * histogram of the faults injected and the branches reached.
  *
- * The histogram is there to distrust ourselves: a rule of docs/internals/RULES.md whose branch no schedule reaches is a rule that is not
- * tested. A full run (`isComplete`) fails when any row of it is at zero.
+ * The histogram checks the tests themselves: if no schedule reaches the branch of a rule in docs/internals/RULES.md,
+ * that rule is untested. A full run fails if any row is zero (`missingFrom`).
  */
 import type { SimulationFailure } from './failure.ts';
 import type { ProfileName } from './profiles.ts';
@@ -13,36 +14,36 @@ import { SCRIPTS } from './scripts.ts';
 import { shrink } from './shrink.ts';
 
 export interface SimulateOptions {
-  /** The first seed; each further run takes the next. */
+  /** The seed of the first run. It is incremented for each further run. */
   readonly seed: number;
-  /** Random schedules; default 1,000, or no limit with `budgetMs`. */
+  /** The number of random schedules. Default: 1,000, or no limit if `budgetMs` is set. */
   readonly runs?: number | undefined;
   /** Stops after this much real time. */
   readonly budgetMs?: number | undefined;
-  /** Default: the seed chooses. */
+  /** Default: chosen by the seed. */
   readonly profile?: ProfileName | undefined;
-  /** Schedules to run before the random ones. Default: the scripts, with more than one run. */
+  /** Schedules to run before the random ones. Default: `SCRIPTS` if there is more than one run, otherwise none. */
   readonly kept?: readonly Schedule[] | undefined;
-  /** Stops at this many failures; default 1. */
+  /** Stops after this many failures. Default: 1. */
   readonly failuresMax?: number | undefined;
-  /** False: failures are reported as they are found, which saves the seconds that shrinking takes. */
+  /** If false, failing schedules are not shrunk, which saves a few seconds each. Default: true. */
   readonly isShrinking?: boolean | undefined;
-  /** Told after about every hundredth run. */
+  /** Called after every 100 random runs. */
   readonly onProgress?: ((done: number, elapsedMs: number) => void) | undefined;
   readonly create?: RunOptions['create'];
-  /** Real time in ms; default `performance.now`. */
+  /** Returns the real time in ms. Default: `performance.now`. */
   readonly nowMs?: (() => number) | undefined;
 }
 
 export interface Failure {
   readonly code: string;
   readonly message: string;
-  /** As it was drawn, or kept. */
+  /** The original schedule, before shrinking. */
   readonly schedule: Schedule;
   readonly shrunk: Schedule;
-  /** The shrunk schedule, told line by line. */
+  /** A line-by-line trace of the shrunk schedule. */
   readonly story: readonly string[];
-  /** What to type to see it again. */
+  /** The command that reproduces the failure. */
   readonly command: string;
 }
 
@@ -109,7 +110,7 @@ function describe(schedule: Schedule, failure: SimulationFailure, options: Simul
   return { code: failure.code, message: again.failure?.message ?? failure.message, schedule, shrunk, story, command };
 }
 
-/** Branches of the replicas that a full run must reach; names as in `status().counts`. */
+/** Replica code branches that a full run must reach, by their names in `status().counts`. */
 export const BRANCHES: readonly string[] = [
   'round: by paths',
   'round: alive by paths',
@@ -160,19 +161,19 @@ export const BRANCHES: readonly string[] = [
   'verdict: alive',
 ];
 
-/** Rows of the histogram that are at zero. */
+/** Returns the faults and branches that no schedule reached. */
 export function missingFrom({ counts }: Report): string[] {
   return [...FAULTS, ...BRANCHES].filter((name) => (counts.get(name) ?? 0) === 0);
 }
 
-/** The report for people: failures with their stories, figures, the histogram. */
+/** Formats a report as text: the failures with their traces, the totals, and the histogram. */
 export function formatReport(report: Report): string {
   const lines: string[] = [];
   for (const failure of report.failures) lines.push(formatFailure(failure), '');
   const { seed, runs, elapsedMs, events, messages, bytes, failures } = report;
   const perSecond = elapsedMs > 0 ? Math.round((1000 * runs) / elapsedMs) : 0;
   lines.push(
-    `${runs} schedules from seed ${seed} in ${(elapsedMs / 1000).toFixed(1)} s (${perSecond} a second): ${failures.length} failed`,
+    `${runs} schedules from seed ${seed} in ${(elapsedMs / 1000).toFixed(1)} s (${perSecond} per second): ${failures.length} failed`,
   );
   lines.push(`${events} events, ${messages} messages, ${bytes} bytes`, '');
   const names = new Set([...FAULTS, ...BRANCHES, ...[...report.counts.keys()].sort()]);
@@ -191,8 +192,8 @@ export function formatFailure({ code, message, schedule, shrunk, story, command 
     `seed ${schedule.seed}${schedule.profile === undefined ? '' : `, profile ${schedule.profile}`}; ${schedule.steps.length} steps, shrunk to ${shrunk.steps.length}, with ${members} members and ${leaves.length} leaves:`,
     ...story.map((line) => `  ${line}`),
     '',
-    `again: ${command}`,
-    'to keep it, save this as test/schedules/<name>.json:',
+    `To reproduce: ${command}`,
+    'To keep it as a test, save this as test/schedules/<name>.json:',
     formatSchedule(shrunk),
   ].join('\n');
 }

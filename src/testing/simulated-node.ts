@@ -1,7 +1,7 @@
 /**
- * One simulated machine: a disk, and a process that is up or down, with all that is known of it from outside.
+ * The state of one simulated machine: its disk, its process, and what the simulator knows about it.
  *
- * It does nothing by itself. processes.ts runs it, and disasters.ts takes from it what disasters take.
+ * This class is only data. processes.ts runs the node, and disasters.ts injects its faults.
  */
 import type { Role } from '../protocol/terms.ts';
 import type { Host } from '../../crdts/handles.ts';
@@ -13,44 +13,44 @@ export class SimulatedNode {
   readonly index: number;
   readonly name: string;
   readonly role: Role;
-  /** Its store ends with its process. */
+  /** Its store is discarded when its process ends. */
   readonly isEphemeral: boolean;
-  /** What a leaf was last told to hold. */
+  /** A leaf's current prefixes. */
   interests: readonly string[] | null;
-  /** What its token is for: all that it was ever told to hold. */
+  /** The prefixes that its token grants: all that it has ever held. */
   readonly granted: Set<string>;
   disk: SimulatedDisk;
   core: ReplicaCore | null = null;
-  /** For handles, once somebody has asked for them in this run. */
+  /** The host for handles, created on first use in each run. */
   host: Host<void> | null = null;
   run: ProcessRun;
   runCount = 0;
-  /** The id it had when it last ran, or has; and all it ever had. */
+  /** Its current or most recent node id. `ids` has every id that it has had. */
   id = '';
   readonly ids = new Set<string>();
   isLeaving = false;
   /** It has left the cluster, and does not start again by itself. */
   hasLeft = false;
-  /** By how much its clock is ahead; all that this ever was, the last one last. */
+  /** The history of its wall-clock offset. The last entry is current. */
   readonly skews: number[] = [0];
-  /** The machine's monotonic clock begins somewhere. */
+  /** The arbitrary origin of the machine's monotonic clock. */
   readonly monoBaseMs: number;
   isDiskHeld = false;
-  /** A record of a document was written, and nobody has read it since. */
+  /** A document record was written since the documents were last read. */
   hasDocumentNews = false;
   saved: Backup | null = null;
-  /** The backup before that one. */
+  /** The backup before `saved`. */
   savedBefore: Backup | null = null;
-  /** The process is up since then, and stands still until then. */
+  /** When the process started. `pausedUntilMs` is when its pause ends. */
   upSinceMs = 0;
   pausedUntilMs = 0;
-  /** Its last pauses, for what others may hold of it. */
+  /** Its recent pauses, for checking whether other nodes were right to mark it down. */
   readonly pauses: { readonly fromMs: number; readonly toMs: number }[] = [];
-  /** A copy of another node's directory, so that two processes have one history. */
+  /** It runs on a copy of another node's directory, so two processes share one history. */
   isClone = false;
   tickAtMs = Number.POSITIVE_INFINITY;
   batchCloseAtMs = Number.POSITIVE_INFINITY;
-  /** Batches that are closed and not durable: when each will be. */
+  /** The closed batches that are not yet durable, with the time at which each will be. */
   readonly syncs: { batch: number; atMs: number }[] = [];
 
   get skewMs(): number {
@@ -69,7 +69,7 @@ export class SimulatedNode {
     this.monoBaseMs = 1_000_000 * (index + 1);
   }
 
-  /** When its disk has the next batch. */
+  /** When its next batch becomes durable. */
   get syncAtMs(): number {
     return this.isDiskHeld ? Number.POSITIVE_INFINITY : (this.syncs[0]?.atMs ?? Number.POSITIVE_INFINITY);
   }

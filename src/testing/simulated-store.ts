@@ -1,4 +1,4 @@
-/** The store as an action of `testConvergence` has it: an app's own functions run on it as they run on that of `open`. */
+/** The store that `testConvergence` passes to actions. An app's functions run on it as on the store from `open`. */
 import type { Actor } from '../../crdts/dot.ts';
 import type { Edit } from '../../crdts/engine.ts';
 import { HearsayError } from '../../crdts/error.ts';
@@ -10,7 +10,7 @@ import type { Entry } from '../../crdts/record.ts';
 import type { AppStore } from '../store/app-store.ts';
 import { Drafting } from '../store/drafting.ts';
 
-/** For trying a batch out: what it writes in the end has the replica's own. */
+/** A placeholder actor for drafting a batch. The real write uses the replica's own actor. */
 const NOBODY = '\0\0\0\0\0\0\0\0' as Actor;
 
 export class SimulatedStore extends Handles<void> implements AppStore<void> {
@@ -27,7 +27,7 @@ export class SimulatedStore extends Handles<void> implements AppStore<void> {
     this.#host.batch(() => compose(this));
   }
 
-  /** No more writes: what comes now would belong to no step of the history. Returns the records written so far. */
+  /** Rejects further writes, which would belong to no step of the schedule. Returns the paths written so far. */
   end(): ReadonlySet<Path> {
     this.#host.isOver = true;
     return this.#host.written;
@@ -88,7 +88,7 @@ class BatchingHost implements Host<void> {
   #refuseWhenOver(): void {
     if (!this.isOver) return;
     const text =
-      'an action of testConvergence wrote after it had returned: actions are synchronous, so nothing may be awaited';
+      'An action of testConvergence wrote after it had returned. Actions must be synchronous and must not await anything.';
     throw new HearsayError('InvalidOption', text, { option: 'actions' });
   }
 }

@@ -1,6 +1,6 @@
 /**
- * What may happen to a message on its way, besides being late: it is lost, arrives twice, has its bytes spoilt, or carries
- * a record that the receiver cannot read (of a later version, say) and has to refuse alone. A leaf may lie, too.
+ * Message faults other than delay. A message can be lost, duplicated or corrupted. It can carry a record that the
+ * receiver cannot read (as if from a later version) and must reject individually. A leaf can also forge a record.
  */
 import { Reader, Writer } from '../../crdts/bytes.ts';
 import { PATH_BYTES_MAX, SYSTEM } from '../../crdts/path.ts';
@@ -11,11 +11,14 @@ import { readFrame } from './wire.ts';
 
 export type Tampering = 'lose' | 'repeat' | 'garble' | 'refuse' | 'forge';
 
-/** The path of no type that there is. */
+/** A path with an unknown type. */
 const UNREADABLE_PATH = '\x02unreadable';
 const FORGED_PATH = `${SYSTEM}t0123456789abcdef`;
 
-/** What arrives in the place of the message; null when this cannot happen to it: it carries no records. */
+/**
+ * Returns the messages that arrive instead of `bytes`. Returns null if the fault needs records and the message has
+ * none.
+ */
 export function tampered(bytes: Uint8Array, how: Tampering): Uint8Array[] | null {
   switch (how) {
     case 'lose':
@@ -23,7 +26,7 @@ export function tampered(bytes: Uint8Array, how: Tampering): Uint8Array[] | null
     case 'repeat':
       return [bytes, bytes.slice()];
     case 'garble':
-      // Cut short, so that no luck makes another message of it.
+      // Truncate it, so that it cannot decode as another valid message by chance.
       return [bytes.slice(0, bytes.length - 1 - (bytes.length >> 2))];
     case 'refuse': {
       const unreadable = withRecord(bytes, (record) => ({ ...record, path: UNREADABLE_PATH }));
@@ -36,7 +39,7 @@ export function tampered(bytes: Uint8Array, how: Tampering): Uint8Array[] | null
   }
 }
 
-/** The same dots, where no leaf may write: as the revocation of a token. */
+/** Moves the same dots to a path that no leaf may write: the revocation of a token. */
 function forgery({ entries, causalContext }: SentRecord): SentRecord {
   const body = encodeValue([1]);
   const forged = entries.map((entry): Entry => (entry.kind === 'live' ? { ...entry, body } : entry));
@@ -47,7 +50,7 @@ function forgery({ entries, causalContext }: SentRecord): SentRecord {
   };
 }
 
-/** Another record in the place of the first; null when the message carries none. */
+/** Replaces the message's first record. Returns null if it has no records. */
 function withRecord(bytes: Uint8Array, other: (record: SentRecord) => SentRecord): Uint8Array | null {
   const frame = readFrame(bytes);
   if (frame?.message?.type !== 'records') return null;

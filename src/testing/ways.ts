@@ -1,9 +1,9 @@
 /**
- * The ways between simulated nodes, and what goes wrong on them, whichever connection a message takes.
+ * Faults between pairs of simulated nodes, independent of the connection that a message uses.
  *
- * A way leads from one node to another. It can be *held*: its messages wait, and connections that are made meanwhile are held as
- * well. A message on it can be lost, repeated or changed (tampering.ts), now or when it is sent. Connections take their latency
- * from here.
+ * A *way* is the direction from one node to another. While it is *held*, its messages wait, including those on new
+ * connections. A message on it can be lost, duplicated or changed (tampering.ts), either in flight or when it is sent.
+ * This file also assigns each connection its latency.
  */
 import type { Connection, Direction, Network } from './network.ts';
 import { Random } from './random.ts';
@@ -13,7 +13,7 @@ export interface WaysOptions {
   readonly seed: number;
   readonly latencyMs: number;
   readonly jitterMs: number;
-  /** So much more at most, by chance, for all messages of one connection. */
+  /** The maximum random extra latency of a connection, added to all its messages. */
   readonly spreadMs?: number;
 }
 
@@ -24,14 +24,14 @@ interface Trap {
   index: number;
 }
 
-/** Nodes are told apart by numbers below 64. */
+/** Encodes a pair of nodes as one number. It is unique only for node numbers below 64. */
 const wayOf = (from: number, to: number): number => 64 * from + to;
 
 export class Ways {
   readonly #network: Network;
   readonly #options: WaysOptions;
   readonly #held = new Set<number>();
-  /** When each way that was held was released last. */
+  /** When each way was last released. */
   readonly #releasedMs = new Map<number, number>();
   readonly #traps: Trap[] = [];
   readonly #spread: Random;
@@ -52,7 +52,7 @@ export class Ways {
     return connection;
   }
 
-  // ---------------------------------------------------------------- held and released
+  // ---------------------------------------------------------------- holding and releasing
 
   hold(from: number, to: number, isHeld: boolean, nowMs: number): void {
     if (isHeld) this.#held.add(wayOf(from, to));
@@ -66,21 +66,21 @@ export class Ways {
     return this.#held.has(wayOf(from, to));
   }
 
-  /** Messages have got through since then, both ways. */
+  /** Whether neither direction has been held since `sinceMs`. */
   isOpen(a: number, b: number, sinceMs: number): boolean {
     return [wayOf(a, b), wayOf(b, a)].every(
       (way) => !this.#held.has(way) && (this.#releasedMs.get(way) ?? 0) <= sinceMs,
     );
   }
 
-  /** Nothing is held any more. */
+  /** Releases all ways. */
   heal(nowMs: number): void {
     for (const way of this.#held) this.#releasedMs.set(way, nowMs);
     this.#held.clear();
     for (const { ends } of this.#network.connections) for (const { out } of ends) out.isHeld = false;
   }
 
-  /** What is under way arrives now, and from now on everything at once, as it was sent. */
+  /** Removes all delay and cancels pending tampering. */
   hurry(nowMs: number): void {
     this.#isHurried = true;
     this.#traps.length = 0;
@@ -89,7 +89,7 @@ export class Ways {
 
   // ---------------------------------------------------------------- messages
 
-  /** Directions with anything under way from one node to another, the oldest connection first. */
+  /** Returns the directions with messages in flight from one node to another, oldest connection first. */
   under(from: number, to: number): Direction[] {
     const found: Direction[] = [];
     for (const { ends } of this.#network.connections) {
@@ -103,7 +103,7 @@ export class Ways {
     else for (const each of this.#afterTraps(direction, bytes)) direction.push(each, nowMs);
   }
 
-  /** Of the messages from one node to another to which this can happen, it does to the one after the next `index`. */
+  /** Tampers with a future message from one node to another, after skipping `index` eligible messages. */
   tamperLater(from: number, to: number, how: Tampering, index: number): void {
     this.#traps.push({ from, to, how, index });
   }

@@ -1,4 +1,4 @@
-/** Messages in words, for stories that are told in every detail: `B → A records #3: ax {B1:2 live, B1:3 ghost}`. */
+/** Describes messages for detailed traces: `B → A records #3: ax {B1:2 live, B1:3 ghost}`. */
 import { Reader } from '../../crdts/bytes.ts';
 import { Clock } from '../../crdts/clock.ts';
 import { PATH_BYTES_MAX } from '../../crdts/path.ts';
@@ -8,7 +8,7 @@ import type { Oracle } from './oracle.ts';
 
 export function describeMessage(bytes: Uint8Array, oracle: Oracle): string {
   const { message, number } = readFrame(bytes) ?? { message: null, number: 0 };
-  if (message === null) return `${bytes.length} bytes that are no message`;
+  if (message === null) return `${bytes.length} undecodable bytes`;
   const parts: string[] = [number === 0 ? message.type : `#${number} ${message.type}`];
   for (const [name, value] of Object.entries(message)) {
     if (name === 'type' || name === 'shard') continue;
@@ -18,7 +18,7 @@ export function describeMessage(bytes: Uint8Array, oracle: Oracle): string {
   return parts.join(', ');
 }
 
-/** The message and its number; null for what is none, as spoilt ones are. */
+/** Decodes a message and its number. Returns null if the bytes are invalid, for example after tampering. */
 export function readFrame(bytes: Uint8Array): ReturnType<typeof decodeFrame> | null {
   try {
     return decodeFrame(bytes);
@@ -36,7 +36,7 @@ function describeField(type: string, name: string, value: unknown, oracle: Oracl
       return readRecords(new Reader(value), PATH_BYTES_MAX)
         .map(({ path, entries, causalContext }) => {
           const dots = entries.map(({ actor, n, kind }) => `${oracle.name(actor)}:${n} ${kind}`).join(', ');
-          return `${JSON.stringify(path)} {${dots}}${causalContext === null ? '' : ` residue ${describeClock(causalContext, oracle)}`}`;
+          return `${JSON.stringify(path)} {${dots}}${causalContext === null ? '' : ` causal context ${describeClock(causalContext, oracle)}`}`;
         })
         .join('; ');
     }
@@ -44,7 +44,7 @@ function describeField(type: string, name: string, value: unknown, oracle: Oracl
       return value.length === 0 ? '∅' : describeClock(Clock.read(new Reader(value)), oracle);
     }
   } catch {
-    // Spoilt on purpose, perhaps: then its length is all there is to say.
+    // The field may have been corrupted on purpose, so show only its length.
   }
   return `(${value.length} bytes)`;
 }

@@ -1,6 +1,6 @@
 /**
- * Whether a verdict *down* is right, checked from outside: what the failure detector (src/cluster/detector.ts) says of a node is
- * held against who was up all the while, and whose messages got through.
+ * Checks from outside that a node was marked down correctly. It compares the failure detector's decision
+ * (src/cluster/detector.ts) with which nodes were really up and whose messages could get through.
  */
 import type { DetectorOptions } from '../cluster/detector.ts';
 import type { Disasters } from './disasters.ts';
@@ -26,8 +26,9 @@ export class Witnesses {
   }
 
   /**
-   * `judge` holds the node of this id for down. ⚑ down-grounds: nobody is down who answers, if the judge could hear it all the while, or another
-   * could and too few could not. Where enough others do not hear it either, as behind a cut, the verdict is right.
+   * Checks that `judge` was right to mark node `id` down. ⚑ down-grounds: a responsive node is never marked down if the
+   * judge could hear it the whole time, or if another member could and too few could not. If enough other members
+   * cannot hear it either, as in a partition, marking it down is correct.
    */
   checkDown(judge: SimulatedNode, id: string, reason: string): void {
     const { detector, disasters, membership, processes } = this.#parts;
@@ -37,7 +38,7 @@ export class Witnesses {
     if (membership.isOut(node) || membership.isOut(judge) || node.isLeaving) return;
     if (!this.#hasAnswered(node, sinceMs)) return;
     const others = membership.insiders().filter((other) => other !== node && other !== judge);
-    // Who leaves is no witness any more, from some moment on.
+    // A leaving member stops being a witness at some unknown moment.
     const hearing = others.filter(
       (other) =>
         !other.isLeaving &&
@@ -47,14 +48,14 @@ export class Witnesses {
     );
     const isHeardEnough = hearing.length > 0 && others.length - hearing.length < detector.confirmationsMin;
     if (this.#couldHear(node, judge, sinceMs) || isHeardEnough)
-      failure('WronglyDown', `${judge.name} holds ${node.name} for down, which answers: ${reason}`);
+      failure('WronglyDown', `${judge.name} marked ${node.name} down although it responds: ${reason}`);
   }
 
   #couldHear(a: SimulatedNode, b: SimulatedNode, sinceMs: number): boolean {
     return this.#parts.ways.isOpen(a.index, b.index, sinceMs);
   }
 
-  /** Up since then, and not away for longer than a pause may be. */
+  /** Whether the node has been up since `sinceMs`, with no more than the acceptable pause. */
   #hasAnswered({ core, upSinceMs, pauses, isDiskHeld }: SimulatedNode, sinceMs: number): boolean {
     const { detector, processes } = this.#parts;
     const pausedMs = pauses.reduce(

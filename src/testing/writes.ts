@@ -1,6 +1,6 @@
 /**
- * What is written at simulated nodes: by handles, as apps do, and by the replicas themselves. The second is checked as it
- * happens: a replica may write only what somebody asked for, or what its own work needs.
+ * Writes on simulated nodes, both through handles (as apps write) and by the replicas themselves. A replica's own
+ * writes are checked as they happen: it may write only what was requested or what its maintenance needs.
  */
 import type { Dot } from '../../crdts/dot.ts';
 import { type Edit, Engine, isCorruptionError } from '../../crdts/engine.ts';
@@ -18,7 +18,7 @@ import type { Oracle, SimulatedEvent } from './oracle.ts';
 import type { Processes } from './processes.ts';
 import type { SimulatedNode } from './simulated-node.ts';
 
-/** What a traced write carries along; its surroundings here make nothing of it. */
+/** The trace context of a traced write. The simulator ignores its contents. */
 const TRACE = Uint8Array.of(1, 2, 3);
 
 export interface WritesParts {
@@ -26,7 +26,7 @@ export interface WritesParts {
   readonly oracle: Oracle;
   readonly processes: Processes;
   readonly isTraced: boolean;
-  /** A batch is closed right after each write, so that the disk shows all that its replica knows. */
+  /** A batch is closed right after each write, so the disk shows the replica's whole state. */
   readonly isBatchClosedAtOnce: boolean;
   readonly tell: ((line: string) => void) | undefined;
 }
@@ -39,7 +39,7 @@ export class Writes {
   readonly documents = new DocumentReaders();
   #isWriting = false;
 
-  /** Hears from now on of all that the oracle sees. */
+  /** Subscribes to the oracle's events. */
   constructor(parts: WritesParts) {
     this.#parts = parts;
     this.#oracle = parts.oracle;
@@ -58,11 +58,11 @@ export class Writes {
   }
 
   #makeHost(node: SimulatedNode): Host<void> {
-    // Rows are read from the disk whenever they are asked for; only what a new engine knows of clocks would grow old.
+    // Rows are always read from the disk. Only this engine's clocks become stale, and they are not used.
     const engine = new Engine(node.disk);
     return {
       positions: positionsOf(node),
-      // What the running replica knows of lists, since it hears of each change.
+      // Use the running replica's list cache, because it is updated on every change.
       get lists() {
         return (node.core as Replica | null)?.engine.lists;
       },
@@ -77,7 +77,7 @@ export class Writes {
     };
   }
 
-  /** Writes a batch at a node that is up; its events must be new. Throws `RecordDamaged`. */
+  /** Writes a batch on a running node and checks that its events are new. Throws `RecordDamaged`. */
   write(node: SimulatedNode, edits: readonly Edit[]): readonly Dot[] {
     const { core } = node;
     if (core === null || edits.length === 0) return [];
@@ -101,16 +101,16 @@ export class Writes {
     return dots;
   }
 
-  /** ⚑ whole-batch: of a batch that is refused nothing is written. `from`: how many events there were before it. */
+  /** ⚑ whole-batch: no part of a rejected batch is written. `from` is the event count before the batch. */
   #checkRefused(node: SimulatedNode, edits: readonly Edit[], from: number): void {
     const written = [...this.#oracle.events()]
       .slice(from)
       .find((event) => edits.some(({ path }) => path === event.path));
     if (written !== undefined)
-      failure('HalfWritten', `${node.name} has written ${this.#oracle.nameOf(written.id)} of a batch that it refused`);
+      failure('HalfWritten', `${node.name} wrote ${this.#oracle.nameOf(written.id)} from a batch that it rejected.`);
   }
 
-  /** Removes what lies under a prefix, in slices. */
+  /** Removes everything under a prefix, in slices. */
   empty(node: SimulatedNode, prefix: Path): boolean {
     const { core } = node;
     if (core === null || node.isLeaving || this.#processes.isPaused(node)) return false;
@@ -121,7 +121,7 @@ export class Writes {
     return true;
   }
 
-  /** A removal is over, as the node says. */
+  /** Checks a removal that the node reports as complete. */
   emptied(node: SimulatedNode, { removal, damagedCount }: Removed): void {
     if (damagedCount === 0) this.#emptyings.over(node.name, removal, node.disk);
   }
@@ -135,11 +135,14 @@ export class Writes {
       this.#oracle.checkOwnWork(event, node.disk, this.#processes.sureWallMs(node));
     if (tell === undefined) return;
     const replaced = event.replaces.map((id) => this.#oracle.nameOf(id)).join(', ');
-    const what = this.#isWriting ? 'event' : 'own event';
+    const what = this.#isWriting ? 'event' : 'internal event';
     tell(`   ${what} ${this.#oracle.nameOf(event.id)}${replaced === '' ? '' : ` replaces ${replaced}`}`);
   }
 
-  /** ⚑ ghost-known: a member drops a ghost only when every member that it knows has it, durable, and its record has no residue. */
+  /**
+   * ⚑ ghost-known: a member prunes a tombstone only if every member it knows has it durably, and its record has no
+   * per-record causal context.
+   */
   #dropped(node: SimulatedNode, event: SimulatedEvent): void {
     if (node.role !== 'member' || node.core === null || this.#parts.disasters.hasGoneBack) return;
     const members = node.core.memberIds();
@@ -148,16 +151,21 @@ export class Writes {
       if (other === node || other.role !== 'member' || other.isClone || other.core === null) continue;
       if (!members.has(other.id) || hasDurable(other.disk, actor, n)) continue;
       const tombstone = this.#oracle.nameOf(event.id);
-      failure('DroppedTooEarly', `${node.name} drops the ghost ${tombstone}, of which ${other.name} has not heard`);
+      failure('DroppedTooEarly', `${node.name} pruned tombstone ${tombstone}, which ${other.name} does not have.`);
     }
     const row = this.#oracle.rowBefore(node.disk, event.path);
-    // What the replica knows beyond its last batch the disk does not show.
+    // With an open batch, the disk does not show the replica's whole state.
     if (row.causalContext === null || !this.#parts.isBatchClosedAtOnce) return;
     if (new Engine(node.disk).ownCausalContextOf(row) !== null)
-      failure('DroppedTooEarly', `${node.name} drops ${this.#oracle.nameOf(event.id)} from a record with residue`);
+      failure(
+        'DroppedTooEarly',
+        `${node.name} pruned ${this.#oracle.nameOf(event.id)} from a record that has causal context.`,
+      );
   }
 }
 
-/** Of this run of its process: another one knows nothing of what it has named. */
+/**
+ * Creates a list position source that is unique to this run, because a run does not know the positions of earlier ones.
+ */
 const positionsOf = ({ index, runCount }: SimulatedNode): Positions =>
   new Positions(Uint8Array.of(index, Math.floor(runCount / 50), runCount % 50, 0, 0, 0, 0, 0));
