@@ -334,7 +334,7 @@ async function checkMembers(status: Status | null): Promise<Found[]> {
       const text = `${oneLine(name)} is not reachable from here at ${addresses.map(oneLine).join(', ')}.`;
       return warning(
         text,
-        'Check that it is running and that no firewall blocks it. A connection in the other direction is also enough.',
+        'Check that it is running and that no firewall blocks it. The two still sync if it can connect to this node.',
       );
     }),
   );

@@ -173,8 +173,7 @@ function importItem(host: Host<unknown>, item: ExportedItem): keyof ImportResult
     case 'flag-disable-wins':
     case 'set':
     case 'set-remove-wins':
-      if (value === false)
-        throw invalid(item, 'the value cannot be false, because exports omit disabled flags and absent set elements');
+      if (value === false) throw invalid(item, 'the value cannot be false. Omit the item instead');
       if (value !== undefined && value !== true)
         throw invalid(item, 'the value of a flag or set element must be true or omitted');
       if (isSame && isOn(entries, nowMs)) return 'unchanged';

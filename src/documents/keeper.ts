@@ -1,10 +1,11 @@
 /**
- * Keeps a library's in-memory document and its log in the store equal. It works the same way for every library.
+ * Synchronises an in-memory document (Yjs, Automerge, …) with its log of changes in the store.
  *
  *     a local change ──▶ after this turn: one more chunk ──▶ now and then: compaction (compaction.ts)
  *     one more chunk in the log, from anywhere ──▶ the library applies it
  *
- * A change refers to earlier ones, so it is readable only if the log has everything that the document has. The keeper holds that invariant:
+ * A new change may refer to anything in the in-memory document. If any of that is missing from the log, readers cannot apply the change.
+ * The keeper prevents this in three ways:
  *
  * - A change stays in memory until it is durable. If the store refuses it, it is written again before the next one.
  * - Compaction replaces only chunks that the library has applied.

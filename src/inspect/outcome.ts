@@ -171,7 +171,7 @@ function judgeCounter(entries: readonly Entry[]): Judged[] {
     const sum = counterValue([...marks, ...dots]);
     const { plus, minus } = chainOf(latest);
     const totals = minus === 0 ? `${plus} added` : `${plus} added, ${minus} subtracted`;
-    const why = sum === whole ? totals : `${totals}; a reset cancelled ${whole - sum}, so ${sum} counts`;
+    const why = sum === whole ? totals : `${totals}; a reset cancelled ${whole - sum}, which leaves ${sum}`;
     return [
       { entry: latest, outcome: 'counts' as const, why, sum },
       ...copies.map((entry) => ({

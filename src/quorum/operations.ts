@@ -129,7 +129,7 @@ export class Operations {
     this.#endsMs.splice(0, over === -1 ? this.#endsMs.length : over);
     const [firstEndMs = nowMs] = this.#endsMs;
     if (this.#endsMs.length >= OPERATIONS_MAX) {
-      const text = `${OPERATIONS_MAX} operation ids were used in ${OPERATION_TTL_MS / 60_000} minutes. Omit them or write less often.`;
+      const text = `Reached the limit of ${OPERATIONS_MAX} operation ids in ${OPERATION_TTL_MS / 60_000} minutes. Omit them or write less often.`;
       throw new HearsayError('Overloaded', text, { limit: OPERATIONS_MAX, retryMs: firstEndMs - nowMs });
     }
     this.#endsMs.push(nowMs + OPERATION_TTL_MS);

@@ -437,7 +437,7 @@ const SYNC: readonly Metric[] = [
   ),
   counter(
     'refused_input',
-    'Rejected input from peers: messages, records, and records outside the prefixes that this node holds.',
+    'Messages and records from peers that were rejected as invalid, or as outside the prefixes that this node holds.',
     counted('what', {
       message: 'refused: message',
       record: 'refused: record',

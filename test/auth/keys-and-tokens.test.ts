@@ -75,7 +75,7 @@ describe('a cluster key', () => {
     [createToken(generateKey(), { mode: 'read', expiresMs: null, prefixes: [''] }).text(), 'token'],
     [`hk1_${'A'.repeat(42)}`, '42 characters'],
     [`hk1_${'A'.repeat(44)}`, '44 characters'],
-    [`hk1_${'A'.repeat(42)}+`, 'none of'],
+    [`hk1_${'A'.repeat(42)}+`, 'characters other than'],
     [`hk1_${'A'.repeat(42)}B`, 'last character'],
   ])('is refused, and not quoted, when it is %j', (text, why) => {
     const error = errorOf(() => parseKey(text));

@@ -109,7 +109,7 @@ describe('[VERIFY] a store', () => {
         ]),
       );
       expect(counts).toMatchObject({ 'record-unreadable': 1, 'record-missing': 1, 'dot-unindexed': 1 });
-      expect(lastReport(await eventsOf(looked.inspect(), true)).notRepaired).toContain('looked into');
+      expect(lastReport(await eventsOf(looked.inspect(), true)).notRepaired).toContain('open read-only');
     }
 
     b = await openStore({ dir: dirB, listen, name: 'b', pace, alone: true });

@@ -387,7 +387,9 @@ test('a page without a token says that a node wants one, and how it stands as so
   vi.stubGlobal('WebSocket', WebSocket);
   const closed = await openNode({ storage: 'memory', alone: true, key: generateKey(), listen: { port: 0 } });
   const stranger = await newTab(newName(), { join: [closed.address as string] });
-  await eventually(() => expect(stranger.status().peers.targets[0]?.refusal).toMatch(/this page needs a token/));
+  await eventually(() =>
+    expect(stranger.status().peers.targets[0]?.refusal).toMatch(/Use a token or an invitation link/),
+  );
   await closed.close();
   const node = await openNode({ storage: 'memory', alone: true, listen: { port: 0 } });
   const page = await newTab(newName(), { join: [node.address as string] });

@@ -497,7 +497,7 @@ describe('a node that is none', () => {
     const url = await answering(() => {});
     await expect(new Client(url, { silenceMs: 50 }).status()).rejects.toMatchObject({
       code: 'Unreachable',
-      message: expect.stringContaining('no answer within 0.05 s'),
+      message: expect.stringContaining('no response in 0.05 s'),
     });
     const half = createServer((_, response) => void response.writeHead(200).write('{"x":'));
     const slow = new Client(await listening(half), { silenceMs: 50 });
@@ -517,7 +517,7 @@ describe('a node that is none', () => {
     );
     await expect(new Client(url).status()).rejects.toMatchObject({
       code: 'Unreachable',
-      message: expect.stringMatching(/^the answer of http.* broke off/),
+      message: expect.stringMatching(/^Truncated response from http/),
       facts: { url, hasBegun: true },
     });
     const body = new ReadableStream<Uint8Array>({

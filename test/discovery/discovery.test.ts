@@ -329,7 +329,9 @@ describe('mDNS', () => {
     machine.interfaces = { eth0: [address('10.0.0.1')], wlan0: [address('10.0.0.2')] };
     machine.failures.set('10.0.0.1', failure('EADDRINUSE'));
     machine.timers.advance(POLL_MS + 10);
-    expect(machine.ear.warnings).toEqual([expect.stringMatching(/10\.0\.0\.1: port 5353 is taken.*--join/)]);
+    expect(machine.ear.warnings).toEqual([
+      expect.stringMatching(/10\.0\.0\.1: another program has exclusive use of port 5353.*--join/),
+    ]);
     expect(machine.ear.discovery.status).toMatchObject({ state: 'listening', interfaces: ['10.0.0.2'] });
     machine.failures.set('10.0.0.2', failure('EPERM'));
     machine.ears.get('10.0.0.2')?.failed(failure('EPERM'));

@@ -272,7 +272,7 @@ describe('nobody gets', () => {
     '/hearsay',
   ])('%s', async (path) => {
     const answer = await get(path);
-    expect(answer).toMatchObject({ status: 404, text: 'There is no such page here.\n' });
+    expect(answer).toMatchObject({ status: 404, text: 'Page not found.\n' });
     expect(answer.headers).toMatchObject({ 'cache-control': 'no-cache', 'x-content-type-options': 'nosniff' });
   });
 

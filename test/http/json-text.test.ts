@@ -63,5 +63,5 @@ test.each([
 test('text that is long, and full of what looks like such numbers, takes no time to speak of', () => {
   const texts = [' 1541815603606036481 ', '\\'.repeat(1_000_000), '"'.repeat(500_000)];
   expect(parseJson(JSON.stringify(texts))).toEqual(texts);
-  expect(() => parseJson(`1${'0'.repeat(1_000_000)}1`)).toThrow('has more digits');
+  expect(() => parseJson(`1${'0'.repeat(1_000_000)}1`)).toThrow('has too many digits');
 });

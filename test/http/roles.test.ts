@@ -349,7 +349,7 @@ describe('a request', () => {
     await ask('/v1/keys/secret-key', { headers }, logged);
     await logged.close();
     expect(lines).toContainEqual({
-      message: 'a request was answered',
+      message: 'request completed',
       requestId: 'mine',
       method: 'GET',
       route: '/v1/keys/{key}',

@@ -402,7 +402,7 @@ describe('a cluster key', () => {
     expect(strangers.map((store) => store.keys().next().done)).toEqual([true, true]);
     expect(strangers.map((store) => store.status().peers.targets[0]?.lastError)).toEqual([
       expect.stringContaining('has a cluster key'),
-      expect.stringContaining('does not know the same cluster key'),
+      expect.stringContaining('its cluster key differs'),
     ]);
   });
 

@@ -79,7 +79,7 @@ class World {
       redialCapMs: LAN,
       dialTimeoutMs: 3_000,
       urlsOf: (text) => {
-        if (!text.startsWith('fake:')) throw new Error('no address');
+        if (!text.startsWith('fake:')) throw new Error('no known address');
         return [text];
       },
       random: () => this.luck,
@@ -234,7 +234,7 @@ describe('who dials', () => {
     world.mesh.join('fake:seed');
     world.timers.advance(0);
     expect(world.dialled()).toEqual(['fake:seed']);
-    expect(() => world.mesh.join('what?')).toThrow('no address');
+    expect(() => world.mesh.join('what?')).toThrow('no known address');
   });
 
   test('a leaf dials members at once, three of them, and another when one fails twice', () => {
@@ -410,7 +410,7 @@ describe('addresses', () => {
     world.mesh.setMembers([member('9', 'fake:a')]);
     world.timers.advance(WRONG_ADDRESS_MS - 1_000);
     expect(world.dialled()).toEqual(['fake:a']);
-    expect(world.target('9')?.lastError).toContain('no address');
+    expect(world.target('9')?.lastError).toContain('no known address');
     world.places.set('fake:a', { node: '9' });
     world.timers.advance(61_000);
     expect(world.target('9')?.state).toBe('linked');
@@ -537,7 +537,7 @@ describe('redialling', () => {
     const world = new World();
     world.mesh.setMembers([member('9')]);
     world.timers.advance(10_000);
-    expect([world.dialled(), world.target('9')?.lastError]).toEqual([[], expect.stringContaining('no address')]);
+    expect([world.dialled(), world.target('9')?.lastError]).toEqual([[], expect.stringContaining('no known address')]);
     const failedCount = world.failedNodes.length;
     expect(failedCount).toBeGreaterThanOrEqual(3);
     world.incoming('9');

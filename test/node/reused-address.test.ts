@@ -10,7 +10,7 @@ const LONG_MS = 30_000;
 const urlOf = ({ port }: Store): string => `http://127.0.0.1:${port}`;
 const keysOf = (store: Store): string[] => [...store.keys()];
 const isRefusing = (store: Store): boolean =>
-  store.status().peers.targets.some(({ refusal }) => refusal?.includes('an unrelated store answers') === true);
+  store.status().peers.targets.some(({ refusal }) => refusal?.includes('An unrelated store answers') === true);
 
 /** A store that has written `key`, if one is given, before it listens. */
 async function storeWith(key: string | null, options: OpenOptions = {}): Promise<Store> {

@@ -50,7 +50,7 @@ describe('a clock in 1970', () => {
     });
     await store.register('plain').set(1);
     expect([...store.keys()]).toEqual(['plain']);
-    expect(await troubleText(store)).toContain('its clock is not set');
+    expect(await troubleText(store)).toContain('wall clock is not set');
 
     shiftClock(0);
     for (const write of writes) await write();
@@ -119,7 +119,7 @@ describe('a clock that jumped ten years ahead and was corrected', () => {
       await jumped.register('during').set(1);
       shiftClock(0);
       await jumped.register('after').set(1);
-      expect(await troubleText(jumped)).toContain('its clock was set back by 10.0 years');
+      expect(await troubleText(jumped)).toContain('wall clock was set back by 10.0 years');
       if (isRestarted) {
         await jumped.close();
         jumped = await openStore(options);
@@ -132,7 +132,7 @@ describe('a clock that jumped ten years ahead and was corrected', () => {
       await until(() => [jumped, other].every((store) => store.register('x').conflicts().length === 2));
       expect([jumped, other].map((store) => store.register('x').get())).toEqual(['later', 'later']);
       await until(() => other.register('during').get() === 1);
-      expect(await troubleText(other)).toContain('it received writes dated 10.0 years ahead');
+      expect(await troubleText(other)).toContain('This node received writes dated 10.0 years ahead');
     },
   );
 

@@ -127,7 +127,7 @@ describe.each(WAYS)('the package, installed from its %s in an empty folder', (wa
     writeFileSync(app(way, 'app.js'), appSource);
     const { succeeded, output, all } = await run(app(way), process.execPath, ['app.js', 'data'], 30_000);
     expect(succeeded, all).toBe(true);
-    expect(output).toContain('all is well');
+    expect(output).toContain('No problems found');
   });
 
   test('type-checks from TypeScript, its declarations included, and without the types of Node', async (context) => {
@@ -176,7 +176,7 @@ await assert.rejects(new Client('http://127.0.0.1:1').status(), { code: 'Unreach
 const again = await open({ dir });
 assert.equal(again.register('x').get(), 1);
 await again.close();
-console.log('all is well');
+console.log('No problems found');
 `;
 
 /** As strict as a user may be: our declarations are checked as well. There is nothing but the language and what browsers have. */

@@ -73,7 +73,7 @@ function stateOf(lines: string): string[] {
 describe('beside a node that writes without pause', () => {
   test('commands of its own user read one state', async () => {
     for (let i = 0; i < 3; i++) expect(stateOf((await run(command('export'))).out)).toHaveLength(1);
-    expect(await run(command('verify'))).toMatchObject({ code: 0, out: expect.stringContaining('all is well') });
+    expect(await run(command('verify'))).toMatchObject({ code: 0, out: expect.stringContaining('No problems found') });
   });
 
   test('a slow reader reads one state, and so does one in the process of the node', async () => {
@@ -116,7 +116,7 @@ describe('beside a node that writes without pause', () => {
       chmodSync(join(dir, 'lock.mdb'), 0o644);
       for (const words of [['export'], ['verify'], ['ls'], ['backup', '-']]) {
         const refused = await run(command(...words), nobody);
-        expect(refused).toMatchObject({ code: 1, err: expect.stringMatching(/ask the node .*\[ReaderUnseen\]/) });
+        expect(refused).toMatchObject({ code: 1, err: expect.stringMatching(/query the node .*\[ReaderUnseen\]/) });
       }
       isWriting = false;
       await writing;

@@ -462,7 +462,7 @@ describe('lmdb: failure', () => {
       const cause = errorOf(code);
       const told = readFailure('/data', cause);
       expect(told).toMatchObject({ code: 'PageDamaged', facts: { dir: '/data' }, cause });
-      expect((told as Error).message).toMatch(/store in \/data \(MDB_SOMETHING.*hearsay compact/);
+      expect((told as Error).message).toMatch(/store in \/data has corrupt pages \(MDB_SOMETHING.*hearsay compact/);
     }
     expect(readFailure('/data', errorOf(-30_790))).toMatchObject({ code: 'Overloaded' });
     expect(lmdbFailure('/data', errorOf(-30_794))).toMatchObject({ code: 'StorageLocked' });

@@ -74,7 +74,7 @@ describe('explain', () => {
     }
     await kitchen.register('colour').set('green');
     expect(await theRecord(kitchen, 'colour')).toMatchObject({
-      dots: [{ outcome: 'wins', why: 'the only value: whatever there was before, its writer had seen and replaced' }],
+      dots: [{ outcome: 'wins', why: 'the only value: its writer had seen and replaced any earlier ones' }],
     });
   });
 
@@ -118,8 +118,8 @@ describe('explain', () => {
       ],
     });
     expect(record.dots.map(({ why }) => why)).toEqual([
-      '7 added; a reset had seen 5 of it, so 2 counts',
-      'a reset: what kitchen had seen does not count; what was added concurrently does',
+      '7 added; a reset cancelled 5, which leaves 2',
+      'a reset: it cancels the additions that kitchen had seen; concurrent ones still count',
     ]);
     const { items } = await kitchen.inspect().pending();
     expect(items).toMatchObject([{ key: 'visits', kind: 'reset', name: 'kitchen' }]);
@@ -148,7 +148,12 @@ describe('explain', () => {
         isPresent: false,
         dots: [
           { outcome: 'wins', value: false, name: 'kitchen' },
-          { outcome: 'loses', value: true, name: 'cellar', why: 'concurrent with 1 removal: here a removal wins' },
+          {
+            outcome: 'loses',
+            value: true,
+            name: 'cellar',
+            why: 'concurrent with 1 removal, and a removal wins for this type',
+          },
         ],
       },
       {
@@ -160,7 +165,7 @@ describe('explain', () => {
           {
             kind: 'ghost',
             name: 'kitchen',
-            why: 'a delete: it removed what kitchen had seen; what is here besides was written concurrently',
+            why: 'a delete: it removed what kitchen had seen; the remaining values were written concurrently',
           },
         ],
       },
@@ -195,7 +200,7 @@ describe('explain', () => {
     const record = await theRecord(store, 'code');
     expect(record).toMatchObject({ isPresent: false, dots: [{ outcome: 'expired', value: 1234 }] });
     expect(record.expiresMs).toBeLessThanOrEqual(Date.now());
-    expect(record.dots[0]?.why).toMatch(/^its time to live ended \d+ ms ago: no read shows it any more$/);
+    expect(record.dots[0]?.why).toMatch(/^expired \d+ ms ago, so reads do not return it$/);
   });
 
   test("[EXPLAIN] a leaf's write that no member has yet", async () => {
@@ -279,7 +284,7 @@ describe('pending', () => {
     const again = await named('kitchen', { dir });
     const { items } = await again.inspect().pending();
     expect(items[0]?.waitsFor?.map(({ why }) => why)).toEqual([
-      'cellar has not been met since this node started, so nobody knows what it has',
+      'cellar has not been reached since this node started, so its state is unknown',
     ]);
     expect((await again.inspect().explain('x')).items[0]?.dots).toMatchObject([{ unknown: [idOf(cellar)] }]);
   });
@@ -301,7 +306,7 @@ describe('pending', () => {
       ['actor', 'attic'],
     ]);
     expect(reset?.waitsFor?.[1]?.why).toBe(
-      'attic was removed, and not every member has heard of that and sent all it had of it',
+      'attic was removed, but not every member has seen the removal and forwarded its writes',
     );
     const record = await theRecord(kitchen, 'n');
     expect(record.dots[0]).toMatchObject({ kind: 'mark', seen: [{ name: 'attic', added: 5 }] });

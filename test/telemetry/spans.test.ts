@@ -234,12 +234,12 @@ describe('the log lines of a request', () => {
     await put(ann, '?w=all&timeoutMs=1', headers);
     await fetch(`${ann.address}/v1/keys/x?r=all&timeoutMs=1`, { headers });
     const own = (): Line[] => lines.filter(({ fields }) => fields['requestId'] === 'order-17');
-    await until(() => own().filter(({ message }) => message === 'a request was answered').length === 2);
+    await until(() => own().filter(({ message }) => message === 'request completed').length === 2);
     expect(own().map(({ message }) => message)).toEqual([
-      'too few members have answered in time',
-      'a request was answered',
-      'too few members have answered in time',
-      'a request was answered',
+      'quorum not reached',
+      'request completed',
+      'quorum not reached',
+      'request completed',
     ]);
     for (const { fields } of own()) expect(fields).toMatchObject(names);
   });

@@ -88,8 +88,8 @@ describe('testConvergence', () => {
       expect.stringMatching(/^two on one seat: all replicas read .+ \(seed \d+\)$/),
       expect.stringMatching(/^ {2}1\. [ABC] does "book", which writes set seat "\w+", counter booked$/),
       expect.stringMatching(/^ {2}2\. [ABC] does "book", which writes set seat "\w+", counter booked$/),
-      '  All faults end, everybody is connected.',
-      expect.stringMatching(/^again: testConvergence\(\{ seed: \d+, runs: 1, … \}\)$/),
+      '  All faults end and all nodes are connected.',
+      expect.stringMatching(/^To reproduce: testConvergence\(\{ seed: \d+, runs: 1, … \}\)$/),
     ]);
     expect(messageOf(fail)).toBe(message);
     const seed = Number(/seed: (\d+)/.exec(message)?.[1]);
@@ -107,8 +107,8 @@ describe('testConvergence', () => {
       expect.stringMatching(/^no seat left \(seed \d+\)$/),
       expect.stringMatching(/^ {2}1\. [ABC] does "book"/),
       expect.stringMatching(/^ {2}2\. [ABC] does "book"/),
-      '  All faults end, everybody is connected.',
-      expect.stringMatching(/^again: /),
+      '  All faults end and all nodes are connected.',
+      expect.stringMatching(/^To reproduce: /),
     ]);
     expect(error.stack).toContain(error.message);
   });
@@ -149,6 +149,6 @@ describe('testConvergence', () => {
     const message = messageOf(() =>
       testConvergence({ ...booking, profile: 'sessions', replicas: 4, runs: 1, seed: 484 }),
     );
-    expect(message).toContain('which it has read');
+    expect(message).toContain('which it had already read');
   });
 });

@@ -66,7 +66,7 @@ describe.skipIf(!hasOpenssl)('a certificate', () => {
     ['that is a key', 'one.key', 'one.key', 'one.key', 'no certificate'],
     ['whose key is a certificate', 'one.pem', 'one.pem', 'one.pem', 'no private key'],
     ['whose key is locked', 'one.pem', 'locked.key', 'locked.key', 'encrypted'],
-    ["whose key is another's", 'one.pem', 'two.key', 'two.key', 'not the key'],
+    ["whose key is another's", 'one.pem', 'two.key', 'two.key', 'does not match the certificate'],
   ])('%s is refused, by the name of the file', (_, cert, key, named, why) => {
     const refusal = expect.objectContaining({ code: 'InvalidCertificate', message: expect.stringContaining(why) });
     let thrown: unknown;

@@ -141,9 +141,14 @@ describe('a sync server', () => {
   test.each([
     ['origin', '/v1/sync', ['hearsay.1'], 'OriginForbidden: not from https://evil.example'],
     ['origin', '/v1/sync', [], 'OriginForbidden: not from https://evil.example'],
-    ['subprotocol', '/v1/sync', ['hearsay.2', 'chat'], 'VersionMismatch: the sub-protocol spoken here is hearsay.1'],
-    ['handshake', '/elsewhere', ['hearsay.1'], 'RouteUnknown: there are WebSockets at /v1/sync only'],
-    ['tooMany', '/v1/sync', ['hearsay.1'], 'Refused: too many connections'],
+    [
+      'subprotocol',
+      '/v1/sync',
+      ['hearsay.2', 'chat'],
+      'VersionMismatch: This node requires the sub-protocol hearsay.1.',
+    ],
+    ['handshake', '/elsewhere', ['hearsay.1'], 'RouteUnknown: WebSockets are accepted only at /v1/sync.'],
+    ['tooMany', '/v1/sync', ['hearsay.1'], 'Refused: Too many connections.'],
   ] as const)('tells a web page why, and counts as %s: %s %j', async (refusal, path, protocols, reason) => {
     const refusalOf = ({ headers: { origin } }: IncomingMessage) =>
       refusal === 'origin' ? `not from ${origin}` : undefined;
@@ -274,7 +279,7 @@ test('a socket that is gone by the time it is taken has no address, and says so'
     'sec-websocket-protocol': 'hearsay.1',
   };
   server.emit('upgrade', { method: 'GET', url: '/v1/sync', headers, socket }, socket, Buffer.alloc(0));
-  expect(accepted.map(({ remote }) => remote)).toEqual(['gone already']);
+  expect(accepted.map(({ remote }) => remote)).toEqual(['a disconnected peer']);
 });
 
 describe('dialling', () => {
@@ -290,7 +295,9 @@ describe('dialling', () => {
     undo.push(() => plain.close());
     const address = `127.0.0.1:${(plain.address() as AddressInfo).port}/`;
     expect((await dialFailure(`ws://${address}`)).message).toContain('200');
-    expect((await dialFailure(`wss://${address}`)).message).toMatch(/cannot be reached: it does not speak https$/);
+    expect((await dialFailure(`wss://${address}`)).message).toMatch(
+      /^Cannot reach .*: the server does not use HTTPS\.$/,
+    );
     const other = createServer();
     const { WebSocketServer } = await import('ws');
     const sockets = new WebSocketServer({ server: other, handleProtocols: () => false });
