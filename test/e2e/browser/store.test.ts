@@ -251,7 +251,7 @@ describe.each(BROWSERS)('a page in $name', ({ name, command, Profile }) => {
     const page = await openTab(await startBrowser(), site);
     await openStore(page, { name: 'todo', join: [String(node.address)] });
     const refusal = (): Promise<unknown> => page.evaluate(() => store.status().peers.targets[0]?.refusal);
-    await eventually(async () => expect(await refusal()).toMatch(/^OriginForbidden: a web page of http/));
+    await eventually(async () => expect(await refusal()).toMatch(/^OriginForbidden: A web page from http/));
   });
 
   test('whose policy forbids an address is over with it at once', async () => {
@@ -264,7 +264,7 @@ describe.each(BROWSERS)('a page in $name', ({ name, command, Profile }) => {
     });
     await openStore(page, { name: 'todo', join: [(await startSite()).origin] });
     const lastError = (): Promise<unknown> => page.evaluate(() => store.status().peers.targets[0]?.lastError);
-    await eventually(async () => expect(String(await lastError())).toMatch(/cannot be reached/));
+    await eventually(async () => expect(String(await lastError())).toMatch(/Cannot reach/));
   });
 
   test('of an app that a node serves comes in by the link of an invitation, once, and stays in', async () => {

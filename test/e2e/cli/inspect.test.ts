@@ -72,7 +72,9 @@ describe('two nodes that have not met', () => {
       ['register', 'kitchen', '"red"', 'kitchen'],
       ['register', 'cellar', '"blue"', 'cellar'],
     ]);
-    expect(err).toMatch(/^cellar lacks \d+ events of kitchen; kitchen lacks 2 events of cellar; \d+ records differ$/m);
+    expect(err).toMatch(
+      /^cellar lacks \d+ events that kitchen has; kitchen lacks 2 events that cellar has; \d+ records differ\.$/m,
+    );
     const json = await hearsay(['diff', kitchen.url, cellar.url, '--json']);
     const told = json.out
       .split('\n')
@@ -114,20 +116,20 @@ describe('a cluster, one of whose members is away', () => {
 
   test('explain says who won and why, who has it, and what there was before', async () => {
     const text = (await lines('explain', 'colour')).join('\n');
-    expect(text).toMatch(/^colour {2}register {2}reads "red"$/m);
-    expect(text).toMatch(/✓ {2}"red" {2}by kitchen {2}\d{4}-.* {2}on all 3$/m);
+    expect(text).toMatch(/^colour {2}register {2}is "red"$/m);
+    expect(text).toMatch(/✓ {2}"red" {2}by kitchen {2}\d{4}-.* {2}on all 3 members$/m);
     expect(text).toMatch(/^ {6}concurrent with 1 other write, and its timestamp is the latest, by \d.* m?s$/m);
     expect(text).toMatch(/· {2}"blue" {2}by cellar/);
     expect(text).toMatch(/before:\n {4}"green" {2}by kitchen .* replaced .* by kitchen$/m);
     expect(await objects('explain', 'colour')).toMatchObject([{ key: 'colour', value: 'red', dots: [{}, {}] }]);
     const gone = (await lines('explain', 'gone')).join('\n');
-    expect(gone).toMatch(/^gone {2}register {2}is not there$/m);
-    expect(gone).toMatch(/× {2}delete {2}by kitchen .* on 2 of 3, not on attic$/m);
+    expect(gone).toMatch(/^gone {2}register {2}has no value$/m);
+    expect(gone).toMatch(/× {2}delete {2}by kitchen .* on 2 of 3 members, not on attic$/m);
     expect(gone).toMatch(/before:\n {4}"soon" {2}by kitchen/);
   });
 
   test('explain goes page by page, tells of fields and elements, and exits with 1 where nothing is known', async () => {
-    expect((await lines('explain', 'user:1'))[0]).toBe('user:1 → name  register  reads "Ann"');
+    expect((await lines('explain', 'user:1'))[0]).toBe('user:1 → name  register  is "Ann"');
     expect((await lines('explain', 'user:1', '--field', 'name', '--type', 'register')).length).toBe(4);
     const { out, err } = await hearsay(['explain', 'tags', '--limit', '2']);
     expect(out).toMatch(/^tags ∋ a {2}set {2}is in the set$/m);
@@ -136,7 +138,7 @@ describe('a cluster, one of whose members is away', () => {
     const nothing = await hearsay(['explain', 'nobody']);
     expect([nothing.code, nothing.err]).toEqual([
       1,
-      'nothing is known of "nobody" here, not even what there was before\n',
+      'This node has no record of "nobody", and no earlier value in its journal.\n',
     ]);
     const asJson = await hearsay(['explain', 'nobody', '--json']);
     expect([asJson.code, JSON.parse(asJson.err)]).toMatchObject([1, { error: { code: 'NotFound' } }]);
@@ -158,19 +160,19 @@ describe('a cluster, one of whose members is away', () => {
     expect(gone?.slice(1, 4)).toEqual(['register', 'delete', 'kitchen']);
     expect(gone?.[5]).toMatch(/^attic is not known to have it: it is (not connected|suspect|down), silent for /);
     expect(await objects('pending')).toMatchObject([{ key: 'gone', waitsFor: [{ node: attic, name: 'attic' }] }]);
-    expect((await hearsay(['pending'])).err).toBe('1 delete is remembered\n');
+    expect((await hearsay(['pending'])).err).toBe('1 tombstone is pending.\n');
   });
 
   test('clock, find and ls --sizes', async () => {
     const clock = (await lines('clock')).map((line) => line.split('\t'));
     expect(new Set(clock.map(([, node]) => node))).toEqual(new Set(['kitchen', 'cellar', 'attic']));
     expect((await hearsay(['clock', '--diff', cellar.url])).err).toBe(
-      'the clocks are equal: both have seen the same events\n',
+      'The clocks are equal: both nodes have seen the same events.\n',
     );
     expect((await lines('find'))[0]).toMatch(/^colour\tregister\t\d+ B\tred \| blue$/);
     expect((await lines('find', 'expiring', '--within', '2h'))[0]).toMatch(/^code\tregister\t\d+ B\t\d{4}-/);
     expect(await objects('find', 'large', '--bytes', '1', '--prefix', 'user:')).toMatchObject([{ key: 'user:1' }]);
-    expect((await hearsay(['find', 'large'])).err).toMatch(/^none among \d+ records\n$/);
+    expect((await hearsay(['find', 'large'])).err).toMatch(/^No matches in \d+ records\.\n$/);
     expect((await lines('ls', '--sizes', 'tags'))[0]).toMatch(/^tags\tset\t3\t\d+$/);
     expect((await objects('ls', '--sizes', 'tags'))[0]).toMatchObject({ key: 'tags', records: 3, isMore: false });
   });
@@ -179,7 +181,9 @@ describe('a cluster, one of whose members is away', () => {
     for (const deep of [[], ['--deep']]) {
       const { code, out, err } = await hearsay(['diff', kitchen.url, cellar.url, ...deep]);
       expect([code, out]).toEqual([0, '']);
-      expect(err).toBe(deep.length === 0 ? 'kitchen and cellar are equal\n' : 'kitchen and cellar hold the same\n');
+      expect(err).toBe(
+        deep.length === 0 ? 'kitchen and cellar are equal.\n' : 'kitchen and cellar have the same contents.\n',
+      );
     }
   });
 });
@@ -212,10 +216,10 @@ describe('the directory of a node that runs', () => {
     expect(text).toMatch(/✓ {2}"red" {2}by kitchen {2}[^,]*:\d+$/m);
     expect(text).toMatch(/before:\n {4}"green"/);
     expect((await lines('pending', ...dir()))[0]).toMatch(
-      /^gone\tregister\tdelete\tkitchen\t.*\tonly a node that runs knows$/,
+      /^gone\tregister\tdelete\tkitchen\t.*\tunknown: only a running node can tell$/,
     );
     expect((await lines('clock', ...dir())).length).toBe((await lines('clock')).length);
-    expect((await hearsay(['clock', ...dir(), '--diff', cellar.url])).err).toMatch(/^the clocks are equal/);
+    expect((await hearsay(['clock', ...dir(), '--diff', cellar.url])).err).toMatch(/^The clocks are equal/);
     expect((await lines('find', ...dir()))[0]).toMatch(/^colour\t/);
     expect((await lines('get', 'colour', '--all-versions', ...dir())).length).toBe(2);
   });
@@ -228,7 +232,7 @@ describe('the directory of a node that runs', () => {
 
   test('diff compares it with a node', async () => {
     const { code, err } = await hearsay(['diff', join(scratch, 'kitchen'), cellar.url]);
-    expect([code, err]).toEqual([0, 'kitchen and cellar are equal\n']);
+    expect([code, err]).toEqual([0, 'kitchen and cellar are equal.\n']);
   });
 });
 
@@ -246,7 +250,7 @@ test('diff --deep finds what a disk has lost, which no clock tells', async () =>
   const { code, out, err } = await run(['diff', ...urls, '--deep']);
   // The second has said its name under a new actor.
   expect([code, out]).toEqual([1, `(node ${first.status().node})\tsystem\tdiffers\nk77\tregister\tonly on one\n`]);
-  expect(err).toMatch(/^their clocks are not equal.*\n2 records differ\n$/);
+  expect(err).toMatch(/^The clocks differ.*\n2 records differ\.\n$/);
   const [, record] = (await run(['diff', ...urls, '--deep', '--json'])).out.split('\n');
   expect(JSON.parse(record as string)).toMatchObject({
     key: 'k77',
@@ -268,7 +272,7 @@ test('diff with a leaf that holds a part says so, and speaks of no loss', async 
     await until(async () => (await differ()).err.includes('member and leaf have seen the same'));
     const { code, out, err } = await differ();
     expect([code, out]).toEqual([0, '']);
-    expect(err).toMatch(/as where a leaf holds only some prefixes/);
+    expect(err).toMatch(/which is expected if a leaf holds only some prefixes/);
     expect(err).not.toContain('lost');
     expect((await run(['diff', member.url, leaf.url, '--deep'])).out).toContain(
       'elsewhere\tregister\tonly on member\n',

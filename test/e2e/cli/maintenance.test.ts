@@ -76,7 +76,7 @@ test(
     expect(text).toMatch(/^node +ann .*^contents /ms);
     // What only a running node knows.
     expect(text).not.toMatch(/!|^peers|^network|no key/m);
-    expect((await run(['verify', '--dir', dir])).out).toContain('all is well');
+    expect((await run(['verify', '--dir', dir])).out).toContain('No problems found');
     const locked = await run(['compact', '--dir', dir]);
     expect([locked.code, locked.err.includes('Stop the node')]).toEqual([1, true]);
     const both = await run(['ls', '--dir', dir, '--url', ann.url]);
@@ -128,14 +128,14 @@ test(
     await storage.close();
     for (const reversed of [[], ['--reverse']]) {
       const listed = await run(['ls', '--dir', dir, '--all', ...reversed]);
-      expect(listed).toMatchObject({ code: 1, err: expect.stringContaining('damaged 2 of them') });
+      expect(listed).toMatchObject({ code: 1, err: expect.stringContaining('2 of these are corrupt') });
       expect(listed.out.split('\n').filter((line) => line.startsWith('key '))).toHaveLength(60);
       expect(listed.out).toContain('key 20\tregister\t(damaged)');
     }
     const pages = await run(['ls', '--dir', dir, '--limit', '25', '--json']);
     expect(pages.out.match(/isDamaged/g)).toHaveLength(1);
     const exported = await run(['export', '--dir', dir]);
-    expect(exported).toMatchObject({ code: 1, err: expect.stringMatching(/2 missing.*"key 20", "key 59"\n/) });
+    expect(exported).toMatchObject({ code: 1, err: expect.stringMatching(/2 left out.*"key 20", "key 59"\n/) });
     expect(exported.out.match(/"value"/g)?.length).toBeGreaterThanOrEqual(58);
     expect((await run(['get', 'key 20', '--dir', dir])).err).toContain('[RecordDamaged]');
     expect((await run(['get', 'key 21', '--dir', dir])).code).toBe(0);
@@ -160,12 +160,12 @@ test(
       ['--dir', dir],
     ]) {
       const listed = await run(['ls', ...at]);
-      expect(listed).toMatchObject({ code: 1, err: expect.stringContaining('damaged 1 of them') });
+      expect(listed).toMatchObject({ code: 1, err: expect.stringContaining('1 of these is corrupt') });
       expect(listed.out).toBe('a\tregister\tMARKER-a\nc\tregister\tMARKER-c\nb\tregister\t(damaged)\n');
       expect((await run(['get', 'b', ...at])).err).toContain('[RecordDamaged]');
       expect((await run(['backup', join(home, 'backup'), ...at])).err).toContain('[RecordDamaged]');
       const exported = await run(['export', ...at]);
-      expect(exported).toMatchObject({ code: 1, err: expect.stringContaining('1 missing') });
+      expect(exported).toMatchObject({ code: 1, err: expect.stringContaining('1 left out') });
       expect(exported.out.match(/"value"/g)).toHaveLength(2);
     }
     const watched = await run(['watch', '--since', 'start', '--count', '3', '--url', ann.url]);
@@ -199,11 +199,11 @@ test(
     writeFileSync(file, Buffer.from(whole).fill(0, at * PAGE_BYTES, (at + 1) * PAGE_BYTES));
 
     const listed = await run(['ls', '--dir', dir, '--all']);
-    expect(listed).toMatchObject({ code: 1, err: expect.stringMatching(/damaged \d+ of them/) });
+    expect(listed).toMatchObject({ code: 1, err: expect.stringMatching(/\d+ of these are corrupt/) });
     const damaged = listed.out.match(/\(damaged\)/g)?.length ?? 0;
     expect(damaged).toBeGreaterThan(10);
     expect(listed.out.match(/value \d+\n/g)).toHaveLength(5_000 - damaged);
-    expect((await run(['export', '--dir', dir])).err).toContain(`${damaged} missing`);
+    expect((await run(['export', '--dir', dir])).err).toContain(`${damaged} left out`);
     expect((await run(['verify', '--dir', dir])).err).toContain('compact --salvage');
     const [key = ''] = /^key \d+(?=\tregister\t\(damaged\))/m.exec(listed.out) ?? [];
     for (const words of [['backup', join(home, 'backup')], ['compact'], ['get', key]])
@@ -233,7 +233,7 @@ test(
     await storage.close();
     const { code, out, err } = await run(['verify', '--dir', dir]);
     expect(code).toBe(1);
-    expect(out).toContain('"key 0": the bytes of this record make no sense');
+    expect(out).toContain('"key 0": the record cannot be decoded');
     expect(out).toMatch(/… and \d+ more/);
     expect(err).toContain('[Damaged]');
     const asJson = await run(['verify', '--dir', dir, '--repair', '--json']);
@@ -241,7 +241,7 @@ test(
     expect(JSON.parse(asJson.out)).toMatchObject({
       isGood: false,
       counts: { 'record-unreadable': 55 },
-      notRepaired: expect.stringContaining('looked into'),
+      notRepaired: expect.stringContaining('is open read-only'),
       repaired: null,
     });
     expect(JSON.parse(asJson.err)).toMatchObject({ error: { code: 'Damaged' } });
@@ -340,7 +340,7 @@ test(
     const before = readFileSync(full);
     for (const file of [full, link]) {
       const { code, err } = await run(['backup', file, '--since', full, '--dir', data]);
-      expect([code, err.includes('the backup that this one continues')]).toEqual([2, true]);
+      expect([code, err.includes('the base of this incremental backup')]).toEqual([2, true]);
     }
     expect(readFileSync(full).equals(before)).toBe(true);
     for (const file of [home, pipe])
@@ -368,7 +368,7 @@ test(
     writeFileSync(file, [...lines.slice(0, 1_100), 'no line', ...lines.slice(1_100)].join('\n'));
     const stopped = await run(['import', file], { env });
     expect(stopped.code).toBe(1);
-    expect(stopped.err).toContain('line 1101 is no line of an export');
+    expect(stopped.err).toContain('Line 1101 is not a JSON object');
     expect(stopped.err).toContain('--skip 1100');
     const { out } = await run(['import', file, '--skip', '1101', '--json'], { env });
     expect(JSON.parse(out)).toMatchObject({ written: 100, unchanged: 0, isWhole: false });
@@ -380,7 +380,7 @@ test(
     const input = items.map((item, i) => JSON.stringify({ key: `n${i}`, type: 'register', ...item })).join('\n');
     const wrong = await run(['import', '-'], { env, input });
     expect(wrong.code).toBe(1);
-    expect(wrong.err).toMatch(/--skip 2\nerror: line 3, key "n2": .*\[InvalidItem\]/);
+    expect(wrong.err).toMatch(/--skip 2\nerror: Line 3, key "n2": .*\[InvalidItem\]/);
     expect((await run(['get', 'n1'], { env })).out).toBe('2\n');
     expect((await run(['import', join(home, 'none')], { env })).err).toContain('[FileUnreadable]');
   },

@@ -72,7 +72,7 @@ describe('status', () => {
     const { out, code } = await at('status');
     expect(code).toBe(0);
     expect(out).toMatch(/^node {6}ann \([0-9a-f]{32}\), member$/m);
-    expect(out).toMatch(/^MEMBER +STATUS +SEEN +LINK +LAG +EQUAL +TRAFFIC +WHY$/m);
+    expect(out).toMatch(/^MEMBER +MEMBERSHIP +REACHABILITY +LINK +LAG +EQUAL +TRAFFIC +WHY$/m);
     expect(out).toMatch(/^bob +up +alive +equal +0 +now +↑\d+(\.\d)? k?B ↓\d+(\.\d)? k?B$/m);
   });
 
@@ -84,7 +84,7 @@ describe('status', () => {
     const members = lines.filter((line) => line.startsWith('member-'));
     expect(members[0]).toMatch(/^member-99 +up +down/);
     expect(members[1]).toMatch(/^member-98 +up +suspect/);
-    expect(lines.at(-1)).toBe(`and ${100 - members.length} more; hearsay members shows all`);
+    expect(lines.at(-1)).toBe(`and ${100 - members.length} more; run "hearsay members" to list all`);
   });
 
   test('without a screen nothing is left out', () => {
@@ -101,11 +101,11 @@ describe('status', () => {
 
   test('says what is wrong, and what to do', () => {
     expect(problemsOf(statusOf(3))).toEqual([
-      'member-2 is down (silent for 12 s). If it never comes back: hearsay members remove 00000000',
+      'member-2 is down (silent for 12 s). If it is permanently gone: hearsay members remove 00000000',
     ]);
     const [link] = status.links;
     const wrong = { ...status, links: link ? [{ ...link, name: 'bob', clockSkewMs: -3_500 }] : [], isRemoved: true };
-    expect(problemsOf(wrong).join('\n')).toMatch(/--rejoin\nthe clock of bob is 3\.5 s behind this one$/);
+    expect(problemsOf(wrong).join('\n')).toMatch(/--rejoin\nThe wall clock of bob is 3\.5 s behind this node's\.$/);
     // Who was removed hears nobody: that says nothing of the others.
     expect(problemsOf({ ...statusOf(3), isRemoved: true })).toEqual([expect.stringContaining('--rejoin')]);
     expect(problemsOf(status)).toEqual([]);
@@ -116,7 +116,7 @@ describe('status', () => {
       refusal: 'ClusterMismatch: two clusters never mix',
     };
     expect(problemsOf({ ...status, peers: { ...status.peers, targets: [refused] } })).toEqual([
-      'no link with ws://x: ClusterMismatch: two clusters never mix. Put that right, or leave the address out of --join',
+      'The link with ws://x was refused: ClusterMismatch: two clusters never mix. Fix the cause, or remove the address from --join.',
     ]);
   });
 });
@@ -210,7 +210,7 @@ describe('top', () => {
     view.scroll('down', rows);
     expect(view.lines(columns, rows).map(plain).join('\n')).not.toMatch(/^member-99 /m);
     for (let i = 0; i < 200; i++) view.scroll('page down', rows);
-    expect(view.lines(columns, rows).map(plain).join('\n')).toMatch(/members 100 to 100 of 100/);
+    expect(view.lines(columns, rows).map(plain).join('\n')).toMatch(/Members 100 to 100 of 100/);
     for (let i = 0; i < 200; i++) view.scroll('page up', rows);
     expect(view.lines(columns, rows).map(plain)).toEqual(lines);
   });
@@ -225,7 +225,7 @@ describe('top', () => {
   test('keeps what it has seen when the node is gone, and says so', () => {
     const view = new View(lookOf(status, 0), 1_000);
     view.lost('no node answers');
-    expect(view.lines(80, 24).map(plain).join('\n')).toMatch(/! no node answers; trying again[^]*bob/);
+    expect(view.lines(80, 24).map(plain).join('\n')).toMatch(/! no node answers\. Retrying\.[^]*bob/);
     view.look(lookOf(status, 1_000));
     expect(view.lines(80, 24).map(plain).join('\n')).not.toContain('no node answers');
   });
@@ -236,7 +236,7 @@ describe('top', () => {
     const lines = view.lines(50, 9).map(plain);
     expect(lines).toHaveLength(9);
     expect(lines[1]).toMatch(/^! member-4 is down/);
-    expect(lines.slice(-3).join('\n')).toMatch(/^MEMBER [^]*\nmember-4 [^]*\nmembers 1 to 1 of 5/);
+    expect(lines.slice(-3).join('\n')).toMatch(/^MEMBER [^]*\nmember-4 [^]*\nMembers 1 to 1 of 5/);
   });
 
   const hasTmux = isInstalled('tmux');
@@ -266,9 +266,9 @@ describe('top', () => {
       await at('incr', 'visits');
       await screen.shows(/^writes \d/m);
       screen.resize(50, 9);
-      await screen.shows(/^members 1 to 1 of 3; ↑ ↓ for others$/m);
+      await screen.shows(/^Members 1 to 1 of 3\. Use ↑ ↓ to scroll\.$/m);
       screen.press('Down', 'Down', 'Up');
-      await screen.shows(/^cem [^]*^members 2 to 2 of 3/m);
+      await screen.shows(/^cem [^]*^Members 2 to 2 of 3/m);
       expect(screen.text()).not.toMatch(/^bob /m);
       screen.resize(100, 24);
       await screen.shows(/^cem /m);
@@ -409,9 +409,9 @@ describe('doctor', () => {
     expect([...new Set(all.map(({ check }) => check))]).toEqual(
       'versions,packages,open files,directory,keys,node,clocks,members,multicast,LAN'.split(','),
     );
-    expect(of(all, 'directory')[0]).toMatchObject({ state: 'good', text: `${join(scratch, 'ann')} can be written` });
+    expect(of(all, 'directory')[0]).toMatchObject({ state: 'good', text: `${join(scratch, 'ann')} is writable.` });
     expect(of(all, 'keys')[0]).toMatchObject({ state: 'good' });
-    expect(of(all, 'clocks')[0]?.text).toMatch(/^the clocks of 3 connected nodes are within \d+ ms/);
+    expect(of(all, 'clocks')[0]?.text).toMatch(/^The wall clocks of 3 connected nodes are within \d+ ms/);
     expect(of(all, 'members').map(({ text }) => text.split(' ')[0])).toEqual(expect.arrayContaining(['bob', 'cem']));
     expect((await at('doctor')).out).toMatch(/^ok {2}node +ann \(/m);
   });
@@ -434,11 +434,14 @@ describe('doctor', () => {
       run(['doctor', '--json', '--url', 'http://0.0.0.0:1', '--dir', scratch], { env: { HEARSAY_TOKEN: 'ht1_x' } }),
     ]);
     taken.close();
-    expect(of(findings(busy), 'node')[0]).toMatchObject({ state: 'bad', text: expect.stringContaining('is taken') });
+    expect(of(findings(busy), 'node')[0]).toMatchObject({ state: 'bad', text: expect.stringContaining('is in use') });
     expect(busy.code).toBe(1);
     const free = await run(['doctor', '--json', '--url', url, '--dir', join(scratch, 'nowhere')]);
     const all = findings(free);
-    expect(of(all, 'node')[0]).toMatchObject({ state: 'skipped', text: expect.stringContaining('is free for one') });
+    expect(of(all, 'node')[0]).toMatchObject({
+      state: 'skipped',
+      text: expect.stringContaining('is free for "hearsay start"'),
+    });
     expect(of(all, 'directory')[0]).toMatchObject({ state: 'skipped', text: expect.stringContaining('nowhere') });
     expect(existsSync(join(scratch, 'nowhere'))).toBe(false);
     expect(of(findings(far), 'node')[0]).toMatchObject({ state: 'bad' });

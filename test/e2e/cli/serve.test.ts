@@ -65,7 +65,7 @@ describe('start --serve', () => {
     const dir = newDir();
     const { url, port } = await start('--dir', dir, '--serve', app, '--address', 'http://kitchen.lan:7717');
     const { out, err } = await run(['invite', '--app', '--url', `http://127.0.0.1:${port}`]);
-    expect(err).toContain('For one phone, within a day');
+    expect(err).toContain('valid for one device and expires in a day');
     const [, code = ''] = /^http:\/\/kitchen\.lan:7717\/#invite=(hi1_\S+)\n$/.exec(out) ?? [];
     expect(await redeemed(`${url}/`, code)).toMatch(/^ht1_/);
     const json = await run(['invite', '--app', '--json', '--url', `http://127.0.0.1:${port}`]);
@@ -80,9 +80,9 @@ describe('start --serve', () => {
   });
 
   test.each([
-    [['start', '--port', '0', '--dir', 'unused', '--qr'], '--qr goes with --serve'],
-    [['invite', '--qr'], '--qr goes with --app'],
-    [['invite', '--app', '--dir', 'unused'], '--app asks a running node'],
+    [['start', '--port', '0', '--dir', 'unused', '--qr'], '--qr requires --serve'],
+    [['invite', '--qr'], '--qr requires --app'],
+    [['invite', '--app', '--dir', 'unused'], '--app needs a running node'],
   ])('%j makes no sense', async (args, text) => {
     expect(await run(args)).toMatchObject({ code: 2, err: expect.stringContaining(text) });
   });
@@ -93,7 +93,7 @@ describe('start --serve', () => {
     // Its pages need no token here.
     const { code, err } = await run(['invite', '--app', '--url', `http://127.0.0.1:${port}`]);
     expect(code).toBe(1);
-    expect(err).toContain('other machines cannot reach this node');
+    expect(err).toContain('Other machines cannot reach this node');
   });
 
   test.each(['no-such-directory', 'package.json', 'package.json/x'])(
@@ -102,7 +102,7 @@ describe('start --serve', () => {
       const dir = join(scratch, 'never');
       const { code, err } = await run(['start', '--port', '0', '--dir', dir, '--serve', serve]);
       expect(code).toBe(2);
-      expect(err).toContain(`there is no directory ${serve} to serve`);
+      expect(err).toContain(`Cannot serve ${serve}: no such directory.`);
       expect(() => rmSync(dir, { recursive: true })).toThrow();
     },
   );
