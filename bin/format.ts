@@ -69,3 +69,6 @@ export const sentence = (text: string): string => (/[.?!]$/.test(text) ? text : 
 /** Quotes a word for a POSIX shell if necessary. */
 export const shellWord = (text: string): string =>
   /^[\w@%+=:,./-]+$/.test(text) ? text : `'${text.replaceAll("'", `'\\''`)}'`;
+
+/** Shows the membership status `up` as `joined`. A crashed member keeps that status, and "up" next to "down" would confuse. */
+export const membershipText = (status: string): string => (status === 'up' ? 'joined' : status);

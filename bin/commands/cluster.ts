@@ -4,7 +4,7 @@ import { generateKey, type Invitation, loadKey, saveKey } from '../../src/index.
 import { connect, type NodeAddress, parseNodeUrl } from '../client.ts';
 import { inviteLine, keyFileOf } from '../credentials.ts';
 import { EXIT, Failure, usageFailure } from '../failure.ts';
-import { lagText, phiText, secondsText } from '../format.ts';
+import { lagText, membershipText, phiText, secondsText } from '../format.ts';
 import { isTerminal, note, oneLine, print, printJson, table } from '../output.ts';
 import { isLoopbackHost, ownCommand } from '../platform.ts';
 import { appUrlOf, inviteUrl, qrLines } from '../qr.ts';
@@ -25,9 +25,9 @@ export async function members({ json, ...options }: NodeOptions): Promise<void> 
   if (items.length === 0) note('No members yet: this node has not written anything or connected to a peer.');
 }
 
-const MEMBER_HEAD = ['NAME', 'ID', 'ROLE', 'MEMBERSHIP', 'REACHABILITY', 'ADDRESSES', 'INC', 'φ', 'SILENCE', 'LAG'];
+const MEMBER_HEAD = ['NAME', 'ID', 'ROLE', 'STATUS', 'HEALTH', 'ADDRESSES', 'INC', 'φ', 'SILENCE', 'LAG'];
 /** A terminal narrower than this omits the `DETAILS` columns, so that the addresses stay readable. */
-const NARROW = 95;
+const NARROW = 86;
 const DETAILS = new Set(['INC', 'φ'].map((title) => MEMBER_HEAD.indexOf(title)));
 
 /** `columns` is the terminal's width, or 0 if it is unknown. */
@@ -50,7 +50,7 @@ function memberRow(
     oneLine(name),
     node.slice(0, length),
     role,
-    status,
+    length === undefined ? status : membershipText(status),
     isSelf ? 'this node' : (peer?.state ?? ''),
     addresses.map((each) => oneLine(length === undefined ? each : each.replace(/^http:\/\//, ''))).join(' '),
     String(incarnation),

@@ -5,7 +5,7 @@
  */
 import { stripVTControlCharacters } from 'node:util';
 import type { Link, Member, Status, Target } from '../../src/client/index.ts';
-import { equalText, lagText, namesOf, offsetText, sentence, trafficText } from '../format.ts';
+import { equalText, lagText, membershipText, namesOf, offsetText, sentence, trafficText } from '../format.ts';
 import { isTerminal, oneLine, paint, print, printJson, table } from '../output.ts';
 import { sourceOf, type NodeOptions } from '../source.ts';
 
@@ -226,12 +226,12 @@ function heardText(sightings: readonly { readonly isOurs: boolean }[]): string {
   return `found ${ours} of this cluster${others === 0 ? '' : `, ${others} of other clusters`}`;
 }
 
-const MEMBER_HEAD = ['MEMBER', 'MEMBERSHIP', 'REACHABILITY', 'LINK', 'LAG', 'EQUAL', 'TRAFFIC', 'WHY'];
+const MEMBER_HEAD = ['MEMBER', 'STATUS', 'HEALTH', 'LINK', 'LAG', 'EQUAL', 'TRAFFIC', 'WHY'];
 
 function memberRow({ node, name, status, peer }: Member, names: ReadonlyMap<string, string>): string[] {
   return [
     oneLine(names.get(node) ?? name),
-    status,
+    membershipText(status),
     peer?.state ?? '',
     peer?.link ?? 'none',
     lagText(peer?.eventsToSend, peer?.eventsToReceive),

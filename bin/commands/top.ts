@@ -9,7 +9,7 @@
  */
 import type { Client, Member, Status } from '../../src/client/index.ts';
 import { EXIT, Failure, failureOf } from '../failure.ts';
-import { bytesText, countText, equalText, lagText, phiText, secondsText, sentence } from '../format.ts';
+import { bytesText, countText, equalText, lagText, membershipText, phiText, secondsText, sentence } from '../format.ts';
 import { cutLine, isTerminal, oneLine, paint, printJson, table } from '../output.ts';
 import { sourceOf, type NodeOptions } from '../source.ts';
 import { clockTroubleOf, othersOf, problemsOf, syncText } from './status.ts';
@@ -335,15 +335,15 @@ const rateLines = (rates: Rates): string[] => [
   ].join('  '),
 ];
 
-const HEAD = ['MEMBER', 'MEMBERSHIP', 'REACHABILITY', 'φ', 'SILENCE', 'LINK', 'LAG', 'EQUAL', 'WHY'];
+const HEAD = ['MEMBER', 'STATUS', 'HEALTH', 'φ', 'SILENCE', 'LINK', 'LAG', 'EQUAL', 'WHY'];
 
 const NARROW = 70;
-const NARROW_COLUMNS = new Set(['MEMBER', 'REACHABILITY', 'LAG', 'EQUAL'].map((title) => HEAD.indexOf(title)));
+const NARROW_COLUMNS = new Set(['MEMBER', 'HEALTH', 'LAG', 'EQUAL'].map((title) => HEAD.indexOf(title)));
 
 function row({ name, status, peer }: Member): string[] {
   return [
     oneLine(name),
-    status,
+    membershipText(status),
     peer?.state ?? '',
     phiText(peer?.phi),
     typeof peer?.silenceS === 'number' ? secondsText(peer.silenceS) : '',

@@ -114,7 +114,7 @@ describe('[VERIFY] a store', () => {
 
     b = await openStore({ dir: dirB, listen, name: 'b', pace, alone: true });
     const alone = lastReport(await eventsOf(b.inspect(), true));
-    expect(alone.notRepaired).toContain('no member is connected');
+    expect(alone.notRepaired).toContain('No member is connected');
     expect(alone.findings.length).toBeGreaterThan(0);
     b.join(a.address as string);
     await until(() => b.status().links.some(({ state }) => state === 'equal'));

@@ -18,7 +18,7 @@ import type { StoreStatus } from '../../src/store/store.ts';
 import { commit, copyTree, install, pack, type Packed, repository, run, tool } from '../support/package.ts';
 import { headingsOf, linksOf, namedIn } from '../support/markdown.ts';
 
-const papers = ['CHANGELOG.md', 'LICENSE', 'README.md', 'package.json', 'src/browser/LICENSE'];
+const papers = ['CHANGELOG.md', 'CONTRIBUTING.md', 'LICENSE', 'README.md', 'package.json', 'src/browser/LICENSE'];
 /** What may be in the package besides its papers: the compiled files, their sources, and what the documents lead to. */
 const contents =
   /^(dist\/(crdts|src|bin)\/.+\.(js|js\.map|d\.ts)|dist\/browser\/.+\.js|(crdts|src|bin|examples)\/.+\.ts|examples\/shopping\/.+|docs\/.+\.md|ops\/.+)$/;

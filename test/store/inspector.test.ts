@@ -124,7 +124,7 @@ describe('explain', () => {
     const { items } = await kitchen.inspect().pending();
     expect(items).toMatchObject([{ key: 'visits', kind: 'reset', name: 'kitchen' }]);
     expect(items[0]?.waitsFor?.map(({ why }) => why)).toContain(
-      'additions of cellar that the reset takes away are still part of the counter',
+      'the counter still holds additions by cellar that the reset cancels',
     );
   });
 

@@ -167,7 +167,7 @@ describe('hyperswarm', () => {
       const joining = joinSwarm({ secret: new Uint8Array(32), accept: never, load: () => Promise.reject(cause) });
       const error = await joining.catch((reason: unknown) => reason);
       expect(error).toMatchObject({ code: 'DependencyMissing', cause });
-      expect((error as Error).message).toMatch(new RegExp(`${words}: npm install hyperswarm`));
+      expect((error as Error).message).toMatch(new RegExp(`${words}. Run "npm install hyperswarm`));
     }
   });
 

@@ -106,8 +106,8 @@ test('membership and reachability have columns that say which is which', () => {
   );
   const status = { ...afterKill, members };
   for (const text of [statusLines(status).join('\n'), topOf(status), memberTable(members, 80).join('\n')]) {
-    expect(text).toMatch(/ MEMBERSHIP +REACHABILITY /);
-    expect(text).toMatch(/^cem .* up +down /m);
+    expect(text).toMatch(/ STATUS +HEALTH /);
+    expect(text).toMatch(/^cem .* joined +down /m);
   }
   expect(memberTable(members, 80).join('\n')).toContain(new URL(url).host);
 });

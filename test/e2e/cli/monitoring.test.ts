@@ -72,8 +72,8 @@ describe('status', () => {
     const { out, code } = await at('status');
     expect(code).toBe(0);
     expect(out).toMatch(/^node {6}ann \([0-9a-f]{32}\), member$/m);
-    expect(out).toMatch(/^MEMBER +MEMBERSHIP +REACHABILITY +LINK +LAG +EQUAL +TRAFFIC +WHY$/m);
-    expect(out).toMatch(/^bob +up +alive +equal +0 +now +↑\d+(\.\d)? k?B ↓\d+(\.\d)? k?B$/m);
+    expect(out).toMatch(/^MEMBER +STATUS +HEALTH +LINK +LAG +EQUAL +TRAFFIC +WHY$/m);
+    expect(out).toMatch(/^bob +joined +alive +equal +0 +now +↑\d+(\.\d)? k?B ↓\d+(\.\d)? k?B$/m);
   });
 
   test.each([10, 24, 50])('fits %i rows, with the members that one should look at first', (rows) => {
@@ -82,8 +82,8 @@ describe('status', () => {
     // However small it is, a few members are shown.
     expect(wrapped.length).toBeLessThan(Math.max(rows, 18));
     const members = lines.filter((line) => line.startsWith('member-'));
-    expect(members[0]).toMatch(/^member-99 +up +down/);
-    expect(members[1]).toMatch(/^member-98 +up +suspect/);
+    expect(members[0]).toMatch(/^member-99 +joined +down/);
+    expect(members[1]).toMatch(/^member-98 +joined +suspect/);
     expect(lines.at(-1)).toBe(`and ${100 - members.length} more; run "hearsay members" to list all`);
   });
 
@@ -261,7 +261,7 @@ describe('top', () => {
   test.skipIf(!hasTmux)('draws in a terminal, follows its size and the keys, and leaves it as it was', async () => {
     await topIn(100, 24, ann.url, async (screen) => {
       await screen.shows(/^hearsay top {2}ann .* q: quit$/m);
-      await screen.shows(/^bob +up +alive .*\n?.*^cem +up +alive/ms);
+      await screen.shows(/^bob +joined +alive .*\n?.*^cem +joined +alive/ms);
       expect(screen.text()).not.toContain('before');
       await at('incr', 'visits');
       await screen.shows(/^writes \d/m);
