@@ -1,9 +1,13 @@
 /**
- * Paths of a document's chunks. Chunks are stored as fields of the map at the document's key or field, next to any
- * other fields.
+ * Builds and recognises the paths at which a Yjs or Automerge document is stored. A document is a set of *chunks*, each
+ * holding some of its changes as bytes (document-log.ts). The key or field that holds the document is a map. Each chunk
+ * is in a field of that map, named after the chunk's writer and a reusable *slot* number. The map may have other fields
+ * too.
+ *
+ * The examples use the notation of path.ts, where `m` is a map and `r` a register:
  *
  *     text(note) m text(~doc:yjs:a0K3x9f2Qca0.7) r      a chunk of the Yjs document "note", in one writer's slot 7
- *     text(note) m text(~doc:yjs:~root) r               its root marker, which only a delete removes
+ *     text(note) m text(~doc:yjs:~root) r               its *root marker*, which stays until the document is deleted
  */
 import { fieldPrefix, type Path, typed } from './path.ts';
 

@@ -1,13 +1,14 @@
 /**
- * The log of a document stores the changes that another library produces, as opaque chunks of bytes. Only that library
- * interprets a chunk. The log stores and syncs chunks, and occasionally replaces several with one that contains them
- * all.
+ * The *log* of a document stores the changes that a library such as Yjs or Automerge produces, as opaque *chunks* of
+ * bytes. Only that library interprets a chunk. The log stores and syncs chunks, and occasionally replaces several with
+ * one that contains them all.
  *
  *     note ──▶ [Monday's state] [keystroke] [keystroke] [keystroke]
  *                     └──────────────── replace ───────────┘ ──▶ [current state]
  *
- * A change costs only its own bytes, on disk and on the wire, regardless of the document's size. Chunks are stored in
- * *slots*, which are reused once free, so a long-lived document leaves no more garbage than a new one.
+ * A change costs only its own bytes, on disk and on the wire, regardless of the document's size. Each chunk is stored
+ * at a numbered path, a *slot* (chunk-path.ts). A writer reuses a slot once its chunk has been replaced, so a
+ * long-lived document leaves no more garbage than a new one.
  *
  * Invariant: a chunk is read complete and unmodified, or not at all. `replace` removes only the chunks passed to it,
  * and keeps those that arrived in the meantime.

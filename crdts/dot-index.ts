@@ -1,11 +1,14 @@
 /**
- * The durable dot index: dot → path, with sixteen dots per entry. Dots that are written together have consecutive
- * numbers, so the index adds very little to the cost of a write.
+ * The durable dot index, which maps each dot to the path of the record that holds it. Sixteen consecutive dots of an
+ * actor share one stored entry, a *group*. Dots that are written together have consecutive numbers and so mostly fall
+ * into the same group. The index therefore adds very little to the cost of a write.
  *
- *     i dots 16 … 31 → slot, path length and path of each dot held      a group
- *     d dot → path      a single entry: for long paths, and for all paths in stores of format 2 and earlier
+ * There are two kinds of entry, told apart by the first letter of their key:
  *
- * A changed group stays in memory until `save` writes it once.
+ *     i   a group, such as dots 16 … 31 → for each dot held: its slot in the group (0–15), path length and path
+ *     d   a single dot → its path; used for long paths, and for all paths in stores of format 2 and earlier
+ *
+ * Changes to a group collect in memory until `save`, which writes the group once.
  *
  * Invariant: a dot with a `d` entry is not in its group.
  */

@@ -1,16 +1,20 @@
 /**
- * Earlier clocks record what a partial replica had seen before it started to hold more paths.
+ * An *earlier clock* is the clock that a leaf had before it was *widened*, that is, before it started to hold more key
+ * prefixes.
  *
- * A clock must be true for everything that its replica holds, and the replica has seen nothing of the new paths. So
- * `Engine.widen` rolls the clock back to what the replica certainly has. The old clock stays here, for the old paths,
- * until the current clock contains it again.
+ * A clock claims that its events were applied at every path that the replica holds. After widening, that is false for
+ * the new paths, of which the replica has received nothing. So `Engine.widen` rolls the clock back to the events that
+ * the replica certainly has. The old clock is still true for the old paths. It is kept here until the current clock has
+ * caught up and contains it.
  *
- * ⚑ earlier-clock: until then, both clocks cover a record at such a path. Otherwise removed data would reappear.
+ * ⚑ earlier-clock: until then, a dot at an old path counts as seen if either clock contains it. Otherwise the join
+ * would take a value that was removed here for a new one, and the value would reappear.
  *
  * There are several earlier clocks if the replica was widened repeatedly without syncing.
  *
- * Data on the new paths may be older than the position of a change feed reader. So the widening event is recorded too,
- * and a reader that has not reached it receives a full listing (src/replica/feed.ts).
+ * A reader of the change feed (src/replica/feed.ts) could miss the data on the new paths, because that data may be
+ * older than the reader's position. So the widening is recorded here as an event too, and a reader whose position is
+ * before that event receives a full listing.
  */
 import { Reader, type Writer } from './bytes.ts';
 import { Clock } from './clock.ts';

@@ -2,25 +2,29 @@
  * The engine stores records (records.ts) for a durable node. It adds three things that an in-memory replica does not
  * need:
  *
- * - Partial knowledge. A push carries some of a peer's records, not everything that its clock covers. The dots that are
- *   covered only for those records are kept with them as a *per-record causal context*. It is pruned when an
- *   anti-entropy round completes and the clock contains those dots.
- * - Restarts. `closeBatch` writes the changes to the clocks and causal contexts before every commit.
- * - An expiry index, and the operations that repair a replica that has lost events.
+ * - Partial knowledge. A push carries only some of a peer's records, so the peer's whole clock cannot be added to the
+ *   local one. But those records do reflect every event in the peer's clock. So the dots that the local clock lacks are
+ *   stored with them, as a *per-record causal context*. The context is pruned once an anti-entropy round has added
+ *   those dots to the clock.
+ * - State that survives a restart. Before every commit, `closeBatch` writes the changes to the clocks and causal
+ *   contexts.
+ * - An index of expiry times, and the operations that repair a replica that has lost events.
  *
- * src/replica adds streams, fingerprints and durability around this class. It has no join or index of its own.
+ * src/replica adds sync streams, fingerprints and durability around this class, but has no join or index of its own.
  *
- * Storage layout per shard. Each key starts with a letter and the two bytes of the shard number:
+ * In storage, each key starts with a letter for its kind and a two-byte shard number (there is only shard 0 so far). A
+ * *row* is a record as it is stored.
  *
  *     r path → row            records
  *     i, d                    the dot index (dot-index.ts)
  *     g dot → ""              tombstones
  *     x expiry path → ""      records with a time to live
  *     e path → ""             rows without dots, kept only for their causal context
- *     s number → clock        a causal context shared by the records of one frame
- *     c…, f…                  the clock, the GC watermarks
- *     u                       the next shared context number, and the union of all causal contexts
- *     w                       what was seen of some paths before the clock was rolled back (earlier-clocks.ts)
+ *     s number → clock        a causal context shared by the records that arrived in one message
+ *     c…                      the clock
+ *     f…                      the GC watermarks: per actor, the highest dot whose tombstone may have been dropped
+ *     u                       the next number for an `s` key, and the union of all causal contexts
+ *     w                       a leaf's clocks from before it started to hold more prefixes (earlier-clocks.ts)
  */
 import { Reader, Writer } from './bytes.ts';
 import { Clock, type DotSet, gapsIn, roughlyMinus } from './clock.ts';

@@ -1,16 +1,19 @@
 /**
- * Caches how many items lie in each part of a list, so that finding the item at an index does not read all items before
- * it. The positions of a list are divided into contiguous ranges, called *stretches*:
+ * Caches how many items lie in each part of a list, so that the item at an index can be found without reading all
+ * earlier items. Items are ordered by strings called positions (positions.ts). The positions are divided into
+ * contiguous ranges, called *stretches*:
  *
  *     from ''              32 items
  *     from a0Kx3f9Qcab02   0 items: all were moved away
  *     from a0Kx3f9Qcab1f   not counted yet
  *
- * Invariant: a stretch's count is correct, apart from the positions that it lists as changed. The owner of the records
- * must therefore report every changed record (`changed`). The affected positions are reread on the next query.
+ * Each stretch also lists the positions that changed after it was counted. Those are reread on the next query.
  *
- * Stretches are counted lazily (list-order.ts). Longer lists have longer stretches: their number grows with the square
- * root of the list's length.
+ * Invariant: a stretch's count is correct, apart from the positions that it lists as changed. The code that stores the
+ * records must therefore call `changed` for every record that changes.
+ *
+ * Stretches are counted lazily (list-order.ts). Longer lists have longer stretches, so the number of stretches grows
+ * only with the square root of the list's length.
  */
 import { toByteString } from './bytes.ts';
 import { AT, ITEM, TO } from './list-fields.ts';

@@ -1,9 +1,10 @@
 /**
  * Reads the items of a list (list.ts) in order, forwards or backwards, starting at an index or a position.
  *
- * The list is read one stretch at a time, and each stretch's item count is cached (list-counts.ts). A stretch is
- * bounded by the number of records read, not of items: a deleted item leaves a tombstone, and a moved item keeps its
- * original record.
+ * The list is read one *stretch* at a time. A stretch is a range of positions whose item count is cached
+ * (list-counts.ts). Its size is limited by the number of records in it rather than the number of items, because records
+ * that show no item must be read too: a deleted item leaves a tombstone, and a moved item keeps its record at its
+ * original position.
  */
 import { type Host, isPresent, readRecord } from './host.ts';
 import { BEGIN, END, type Found, indexIn, type ListCounts, Lists, MOVES, Stretch } from './list-counts.ts';

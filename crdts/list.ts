@@ -1,26 +1,29 @@
 /**
  * Lists: ordered items that any replica can insert, move and delete. Each item has a stable id.
  *
- * A list is stored as a map with one field per item. The field name is `|` followed by the item's original position
- * (positions.ts), so the fields sort in list order. That position is also the item's id. Lists therefore behave like
- * maps: a write survives a concurrent delete, and an item can hold any type. The code calls a position a *place*.
+ * Items are ordered by *positions*, which are strings that sort in list order (positions.ts). The code calls a position
+ * a *place*. An item's id is the position at which it was inserted. A list is stored as a map with one field per item,
+ * named `|` followed by the id. Lists therefore behave like maps: a write survives a concurrent delete, and an item can
+ * hold any type.
  *
- * Moving an item does not move its field. Two more fields of the map record the new position:
+ * Moving an item does not move its field. The new position is recorded in two nested maps:
  *
  *     ~to   id → position     the later of two concurrent moves wins
  *     ~at   position → id     sorted by position
  *
- * A move takes effect only if both fields agree, so every item appears exactly once. A move never revives a deleted
- * item. list-order.ts merges the original and the moved positions into one order.
+ * A move takes effect only if both maps agree, so every item appears exactly once. A move never revives a deleted item.
+ * list-order.ts merges the original and the moved positions into one order.
  *
- * A deleted item keeps its move, so that a concurrent edit revives it at its last position. To bound this garbage, the
- * ids of such items go into a ring of slots in `~to` (`#0`, `#1`, …; `#` holds the next slot). When an id drops out of
- * the ring, its move is removed.
+ * Deleting an item keeps its entries in those maps, so that if a concurrent edit revives the item, it reappears at its
+ * last position. Only the most recently deleted items keep their entries. Their ids are listed in a ring buffer in
+ * `~to` (fields `#0`, `#1`, …; `#` says which is next). When an id is overwritten in the ring, that item's entries are
+ * removed.
  *
- * Positions get longer when many items are inserted into one gap, and a path has a maximum length. As a last resort,
- * the items with long positions around the gap are moved to shorter ones, in the same order. Items with short positions
- * are never moved. Known limit: if another replica concurrently moves one of the relocated items, its move may lose. If
- * it inserts between two of them, its item ends up next to the group.
+ * Positions get longer when many items are inserted into one gap, and a path has a maximum length. So as a last resort,
+ * the items with long positions around the gap are relocated to shorter ones, in the same order. Items with short
+ * positions are never relocated. Known limit: if another replica concurrently moves one of the relocated items, that
+ * move may lose. If it concurrently inserts between two of them, the new item ends up next to the relocated group
+ * instead.
  */
 import { HearsayError } from './error.ts';
 import { expiryAt, type Host, removalsUnder, type TtlOption } from './host.ts';

@@ -1,12 +1,14 @@
 /**
- * A path is the location of a value, encoded as an order-preserving byte string.
+ * A path is the location of a value, encoded as an order-preserving byte string. It consists of encoded names and
+ * values (`text(…)`, `value(…)`) and of letters for types, such as `r` for register, `s` for set and `m` for map:
  *
- *     register "a"                       text(a) r
- *     element "x" of the set "tags"      text(tags) s value(x)
- *     tags of the map "user:1"           text(user:1) m text(tags) s value(x)
+ *     register "a"                                         text(a) r
+ *     element "x" of the set "tags"                        text(tags) s value(x)
+ *     the same, if "tags" is a field of the map "user:1"   text(user:1) m text(tags) s value(x)
  *
- * The type is part of the path, so two types never clash under one name. A container is the range of all paths that
- * start with its prefix. Each part is self-terminating (value.ts), so no part is a prefix of another.
+ * The type is part of the path, so two types never clash under one name. The contents of a set or map are the range of
+ * all paths that start with its own. The encoding of a name or value marks its own end (value.ts), so none is a prefix
+ * of another.
  *
  * Paths that start with `SYSTEM` hold the store's own data, such as which node an actor belongs to. They are not user
  * keys.

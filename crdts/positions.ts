@@ -1,26 +1,34 @@
 /**
  * List positions: strings that sort in list order, with room for a new one between any two.
  *
+ * A position consists of one or more *segments*. Each segment has a *number*, the id of its *writer*, and a *step*, and
+ * segments sort by those three in turn. Numbers and steps are integers, written so that they sort as text (a0 is 0, a1
+ * is 1).
+ *
  *     a1K3x9f2Qca1                 one segment: number a1, writer K3x9f2Qc, step a1
- *     a1K3x9f2Qca1a0Zp81mMbda0     a second segment by another writer: after the first item, before the next
- *     a1K3x9f2Qca1a0!a0            a second segment by the same writer
+ *     a1K3x9f2Qca1a0Zp81mMbda0     a second segment by another writer: sorts between steps a1 and a2 above
+ *     a1K3x9f2Qca1a0!a0            a second segment by the same writer, written as "!"
  *
- * A writer that inserts after its own last item takes the next step. After another writer's item, it takes the next
- * number. So runs that two writers insert at the same point, forwards or backwards, do not interleave, and taking turns
- * at the end adds no segments. Only an insert between two items with no free number between them adds a segment.
+ * A writer that inserts after its own last item keeps the number and takes the next step. Such items form a *run*.
+ * After another writer's item, it takes the next number. So if two writers each insert several items at the same point,
+ * forwards or backwards, their items do not interleave. Writers that take turns appending to the list add no segments.
+ * A segment is added only for an insert between two items with no free number between them.
  *
- * Repeated inserts into one gap would add a segment at every change of direction. Two rules keep those positions short:
+ * Inserting repeatedly into one gap, sometimes before and sometimes after the previous insert, would add a segment at
+ * every change of direction. Two rules keep those positions short:
  *
- * - A writer that inserts between its latest item and the one it wrote before starts a *sparse* run, whose steps are
- *   far apart. It then divides the unused steps. It predicts that the direction of two inserts ago repeats, and leaves
- *   more room on that side the longer this holds. So n inserts forwards, backwards or alternating use about log n bits,
- *   and n inserts on random sides about n bits. Steps belong to one writer, so its items still stay together.
- * - From the third segment on, numbers are far apart too, so that several writers can divide a gap.
+ * - A writer that inserts between its two latest items starts a *sparse* run, whose steps are far apart. Its further
+ *   inserts there take unused steps in between. To choose one, the writer predicts that each insert goes in the same
+ *   direction as the insert two before it. The longer the prediction holds, the more room it leaves on the predicted
+ *   side. So n inserts forwards, backwards or alternating use about log n bits, and n inserts on random sides about n
+ *   bits. Only one writer uses the steps of a run, so its items still stay together.
+ * - From the third segment on, numbers are far apart too, so that several writers can insert into one gap without
+ *   adding segments.
  *
  * Invariant: no position is generated twice, by the same writer or by different ones.
  *
- * Related: Weidner, Kleppmann, *The Art of the Fugue* (2023), which has the proof for trees of this kind. The package
- * position-strings adds a segment whenever the writer changes, even at the end of the list.
+ * Related: Weidner, Kleppmann, *The Art of the Fugue* (2023), which has the proof for trees of this kind. Unlike this
+ * scheme, the package position-strings adds a segment whenever the writer changes, even at the end of the list.
  */
 
 const DIGITS = '0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz';

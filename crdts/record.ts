@@ -4,19 +4,20 @@
  *
  * An event at a path is { its dot, the dots it replaces, an optional payload }. A record holds the dots that no known
  * event has replaced. A dot with a payload is *live*. A dot without one is a *tombstone* (kind 'ghost'), which a delete
- * leaves so that an anti-entropy round can find it. A counter's reset tombstone also carries data (types/counter.ts).
+ * leaves so that an anti-entropy round can find it. As an exception, the tombstone of a counter reset carries data
+ * (types/counter.ts).
  *
- * The join needs no history. It needs only each side's *coverage* of the path: its clock plus the record's causal
- * context.
+ * The join needs no history. It needs only to know which dots each side has seen at the path. That is the side's
+ * *coverage*: its clock, plus any further dots stored with the record as causal context. For each dot:
  *
- *     live, held by both                       keep
- *     live, held by one, the other covers it   drop: the other side removed it
- *     live, held by one, not covered there     keep: it is new
- *     tombstone, local                         keep: only its holder decides when to drop it, never a join
- *     tombstone, remote                        add if the local *clock* lacks it
+ *     live, held by both sides                          keep
+ *     live, held by one, in the other's coverage        drop: the other side saw it and removed it
+ *     live, held by one, not in the other's coverage    keep: it is new
+ *     tombstone, held locally                           keep: only garbage collection drops it, never a join
+ *     tombstone, held only by the other side            add if the local *clock* lacks it
  *
- * The last rule uses the clock, not the coverage. A causal context can cover a tombstone that this replica does not
- * hold, and other replicas must be able to find that tombstone here.
+ * The last rule uses the clock, not the coverage. A tombstone can be in the causal context although this replica has
+ * never held it. It must still be stored when it arrives, so that this replica can pass it on to others.
  *
  * On live dots the join is commutative, associative and idempotent. test/crdts/record.test.ts checks this.
  *

@@ -1,17 +1,17 @@
 /**
- * The records of a replica, its clock, and the dot index that makes the cost of a sync proportional to the difference.
- * `Replica` (replica.ts) wraps this class in handles and works in memory. `Engine` (engine.ts) extends it for a durable
- * node, with partial knowledge and a persistent clock.
+ * `Records` holds a replica's records, its clock, and its dot index. With the index, the cost of a sync is proportional
+ * to the difference between two replicas. `Replica` (replica.ts) wraps this class in handles and works in memory.
+ * `Engine` (engine.ts) extends it for a durable node, adding per-record causal context and a persistent clock.
  *
  * Three maps always change together:
  *
- *     rows         path → row
+ *     rows         path → row: a record as it is stored
  *     dots         dot → path: the dot index, with one entry per dot held, live or tombstone; sync walks it
- *     tombstones   dot → null: the tombstones among them, to find those that may be dropped
+ *     tombstones   dot → null: the dots that are tombstones, to find those that may be dropped
  *
- * Invariant: a dot is in the index if and only if it is in the row at that path. Every dot held is in the clock. A dot
- * that is in the clock but not held was either replaced, or is a dropped tombstone at or below its actor's GC
- * watermark.
+ * Invariant: the index maps a dot to a path if and only if the row at that path holds the dot. Every dot held is in the
+ * clock. A dot that is in the clock but not held was either replaced, or was a tombstone that has been dropped. In the
+ * second case it is at or below its actor's *GC watermark*, the highest dot whose tombstone may have been dropped.
  *
  * The cost of an operation depends on the record that it touches, never on the number of records.
  *

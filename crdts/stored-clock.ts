@@ -1,9 +1,11 @@
 /**
  * A clock that is persisted in an ordered store. Each commit writes only the entries that changed.
  *
- * Every run of every process leaves an actor behind forever. Ten thousand actors in one value would mean rewriting 110
- * kB per commit. One key per actor would cost 30 bytes each instead of 11. So the few entries that changed since the
- * last fold (the active actors) have their own keys, and all others are in one packed value.
+ * A clock has one entry per actor, and every run of every process adds an actor forever. If the clock were one stored
+ * value, ten thousand actors would mean rewriting 110 kB per commit. If each actor had its own key, an entry would take
+ * 30 bytes instead of 11. So the two layouts are combined: the few actors that changed recently have their own keys,
+ * and all others are in one packed value. When too many actors have their own keys, they are *folded* into the packed
+ * value.
  */
 import { Reader, type Writer } from './bytes.ts';
 import { Clock, writeActor } from './clock.ts';

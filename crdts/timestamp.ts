@@ -1,18 +1,21 @@
 /**
- * Hybrid logical time: a wall clock that ignores small backward steps and never falls behind a timestamp that it has
- * seen.
+ * Hybrid logical time: timestamps that follow the wall clock, but ignore its small backward steps and stay ahead of the
+ * timestamps received from peers.
  *
- * A timestamp is one integer: microseconds since 1970. Within a millisecond, the last three digits count events. If
- * there are more than 1,000 events, or the wall clock stops or steps back, the timestamp runs ahead by one per event.
- * This packs the paper's (l, c) into one number, which stays below 2^52 until the year 2112.
+ * A timestamp is one integer: microseconds since 1970. The wall clock supplies the milliseconds, and the last three
+ * digits count the events within a millisecond. If there are more than 1,000 events, or the wall clock stops or steps
+ * back, the timestamp still grows by one per event, and so runs ahead of the wall clock. This packs the pair (time,
+ * counter) of the paper cited below into one number, which stays below 2^52 until the year 2112.
  *
- * Timestamps only decide between *concurrent* writes. A causally later write replaces an earlier one by its dots,
- * regardless of timestamps. So a wrong wall clock can change the winner of a conflict, but never loses an event. A
- * timestamp that is too far ahead does not advance ours: it is ignored here and counted by the caller, and its event is
- * kept.
+ * Timestamps matter only between *concurrent* writes. A write that has seen another replaces it, regardless of their
+ * timestamps. So a wrong wall clock can change the winner of a conflict, but never loses an event.
  *
- * The same bound holds for our own timestamps. If the wall clock jumps ahead and is then corrected, timestamps return
- * to it. Otherwise this replica would win every conflict until the wall clock had caught up.
+ * Timestamps cannot run far ahead of the wall clock:
+ *
+ * - A peer's timestamp that is too far ahead does not advance ours. The caller counts such timestamps, and still
+ *   applies their events.
+ * - If our own wall clock jumps far ahead and is then corrected, our timestamps go back with it. Otherwise this replica
+ *   would win every conflict until the wall clock had caught up.
  *
  * Source: Kulkarni, Demirbas et al., *Logical physical clocks* (2014), §4; bounded as in §5.
  */

@@ -1,23 +1,25 @@
 /**
  * Counter: exact additions and subtractions on any replica, with an exact reset.
  *
- * Each actor has a *chain*: one dot, replaced with each addition, whose payload is the chain's running totals. A reset
- * replaces all dots it has seen with a *reset tombstone* (a *mark* in identifiers), which lists those chains and their
- * totals. The counter's value is the totals of the chains minus the totals that reset tombstones list for them:
+ * An actor's successive additions form a *chain*. Each addition replaces the previous one's dot and stores the running
+ * totals, so the record holds one dot per chain. A reset replaces all dots it has seen with a *reset tombstone* (a
+ * *mark* in identifiers), which lists those chains and their totals. The counter's value is the totals of the chains
+ * minus the totals that reset tombstones list for them:
  *
  *     A: +5                          A's chain: 5
  *     B, having seen it: reset       reset tombstone { A's chain: 5 }
  *     A, concurrently: +2            A's chain: 7          value everywhere: 7 − 5 = 2
  *
- * So additions concurrent with a reset survive it, and nothing is subtracted twice. Two concurrent resets that saw the
- * same 5 subtract it once, because a reset tombstone means "seen up to", not "minus".
+ * So additions concurrent with a reset survive it. Nothing is subtracted twice: if several reset tombstones list one
+ * chain, only the greatest totals are subtracted. Two concurrent resets that saw the same 5 therefore subtract it once.
  *
- * "Seen up to" needs totals that only grow, so a chain keeps additions (plus) and subtractions (minus) apart. A chain
- * that appears twice, such as a restored copy next to later events, counts once, with its greatest totals. Only the
- * actor that started a chain extends it. When a total would exceed the safe integers, the actor starts another chain.
+ * Taking the greatest works only if totals never shrink, so a chain has two totals: one of additions (plus) and one of
+ * subtractions (minus). A record may hold two dots of one chain, such as one restored from a backup and a later one.
+ * The chain then counts once, with its greatest totals. Only the actor that started a chain extends it. When a total
+ * would exceed the safe integers, the actor starts another chain.
  *
- * A reset tombstone has its own GC rule (src/sync/reset-tombstones.ts): it stays until every actor that it lists has
- * been heard from.
+ * A reset tombstone is kept longer than other tombstones: until every actor that it lists is known to have seen the
+ * reset or stopped writing (src/sync/reset-tombstones.ts).
  *
  * Sources: Shapiro et al. (2011), §3.1 (PN-counter). Reset tombstones are our addition, checked by the counter model
  * (docs/internals/decisions/0004).

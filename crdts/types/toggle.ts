@@ -1,14 +1,15 @@
 /**
- * Toggle: an on/off state, used for flags and for each element of a set. There are two kinds, which resolve a
- * concurrent on and off differently.
+ * Toggle: an on/off state, used for flags and for each element of a set. There are two kinds, which differ in the
+ * result when one replica turns the toggle on while another turns it off:
  *
- *     on-wins  (enable-wins flag, add-wins set)        on: a live dot; off: a tombstone that replaces the ons seen
- *     off-wins (disable-wins flag, remove-wins set)    on and off are both live dots; on only if no dot says off
+ * - On-wins (enable-wins flag, add-wins set). Turning on writes a live dot, and turning off writes a tombstone. The
+ *   toggle is on if there is any live dot, so the concurrent "on" wins.
+ * - Off-wins (disable-wins flag, remove-wins set). Both operations write a live dot, whose payload says "on" or "off".
+ *   The toggle is on only if no dot says "off". So the concurrent "off" wins, until a replica that has seen both turns
+ *   the toggle on.
  *
- *     A: off, B: on, concurrently      on-wins: on      off-wins: off, until a replica that saw both turns it on
- *
- * Either operation replaces every dot that it has seen. Off-wins has a cost: an off must stay as a payload forever,
- * because a concurrent on may arrive after any delay.
+ * Either operation replaces every dot that it has seen. Off-wins has a cost: unlike a tombstone, an "off" dot is never
+ * collected, because a concurrent "on" may arrive after any delay.
  *
  * Source: Bieniusa et al., *An optimized conflict-free replicated set* (2012); Shapiro et al. (2011), §3.3.
  */

@@ -1,11 +1,15 @@
 /**
- * An Automerge document as a `Library`. Two traits of Automerge need care.
+ * Adapts an Automerge document to the `Library` interface (library.ts), through which it is stored as chunks of bytes.
+ * Two traits of Automerge need care.
  *
- * `loadIncremental` stops silently at bytes that it cannot read. Merged with later changes, such bytes would hide them. So a chunk is split into
- * Automerge's own blocks, and each goes through a function that throws.
+ * First, `loadIncremental` stops silently at bytes that it cannot read. If compaction put later changes behind such
+ * bytes in one chunk, those changes would never be loaded. So a chunk is split into Automerge's own blocks, and each
+ * block is loaded with a function that throws if it is unreadable.
  *
- * All values of a document share one mutable backend. `Automerge.change(note.value, …)` writes into it although the handle's value stays as it was.
- * Such a change is not the handle's, so the backend is replaced by a copy without it before anything is saved.
+ * Second, all versions of a document share one mutable object, Automerge's *backend*. If an app calls
+ * `Automerge.change(note.value, …)` instead of `note.change(…)`, the change goes into the backend although `note.value`
+ * stays as it was. Such a change must not be stored. So before anything is saved, the backend is replaced by a copy
+ * without that change.
  */
 import * as Automerge from '@automerge/automerge';
 import { concat, Reader } from '../../crdts/bytes.ts';

@@ -1,6 +1,7 @@
 /**
- * Chooses the chunks of a document to merge. As in a log-structured merge tree, small chunks are merged once there are many, so each byte is rewritten
- * only a few times in the life of a document. When much of the stored content has been deleted, all chunks are replaced at once.
+ * A document is stored as *chunks* of changes (crdts/document-log.ts), and this file chooses which of them to merge. As
+ * in a log-structured merge tree, small chunks are merged once there are many, so each byte is rewritten only a few
+ * times in the life of a document. When much of the stored content has been deleted, all chunks are replaced at once.
  */
 import type { Chunk } from '../../crdts/document-log.ts';
 

@@ -1,4 +1,7 @@
-/** Reduces the status of a store to the two facts that editors ask of a provider: whether it is connected, and whether it has synced since. */
+/**
+ * Reduces the status of a store to the two facts that text editors expect from a sync provider: whether it is
+ * connected, and whether it has synced since it connected.
+ */
 import type { StoreStatus } from '../store/store.ts';
 
 /** `connecting`: the store has members to sync with and reaches none. `disconnected`: the provider was told to disconnect, or is closed. */

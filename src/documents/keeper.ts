@@ -1,18 +1,21 @@
 /**
- * Synchronises an in-memory document (Yjs, Automerge, …) with its log of changes in the store.
+ * A `Keeper` synchronises an in-memory document (Yjs, Automerge, …) with its *log* in the store. The log holds the
+ * document's changes as *chunks* of bytes (crdts/document-log.ts).
  *
- *     a local change ──▶ after this turn: one more chunk ──▶ now and then: compaction (compaction.ts)
- *     one more chunk in the log, from anywhere ──▶ the library applies it
+ *     a local change ──▶ a new chunk, in a microtask ──▶ now and then, chunks are merged (compaction.ts)
+ *     a new chunk in the log, from any writer ──▶ the document's library applies it
  *
- * A new change may refer to anything in the in-memory document. If any of that is missing from the log, readers cannot apply the change.
- * The keeper prevents this in three ways:
+ * A new change may refer to anything in the in-memory document. If any of that is missing from the log, readers cannot
+ * apply the change. The keeper prevents this in three ways:
  *
  * - A change stays in memory until it is durable. If the store refuses it, it is written again before the next one.
  * - Compaction replaces only chunks that the library has applied.
- * - A delete removes the document's root marker. From then on the document is *detached*: its next write is the whole document, with a new marker.
- *   A document from a release without markers is detached too.
+ * - The log has a *root marker*, a record that is removed only when the document is deleted. If the marker is gone, the
+ *   log may lack earlier changes, and the in-memory document is *detached*: its next write is the whole document, with
+ *   a new marker. A document stored by a release without markers is detached too.
  *
- * Only local changes and deletes cause writes. Applying a chunk never does, so idle editors cannot keep each other busy.
+ * Only local changes and deletes cause writes. Applying a chunk never does, so idle editors cannot keep each other
+ * busy.
  */
 import type { Marker } from '../../crdts/chunk-path.ts';
 import { type Chunk, DocumentLog } from '../../crdts/document-log.ts';

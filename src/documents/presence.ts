@@ -7,12 +7,13 @@
  *     here.set({ name: 'Ann', at: 12 });
  *     here.subscribe((others) => draw([...others.values()]));
  *
- * Each participant repeats its state every few seconds. A newcomer starts with an empty message. Participants repeat
- * their state when they hear from an unknown one, so the newcomer learns it immediately.
+ * Each participant repeats its state every few seconds, and also when it hears from a participant that it does not
+ * know. A newcomer announces itself with an empty message, and so learns everyone's state immediately.
  *
- * Browsers run the timers of a hidden tab once a minute, but still deliver its messages. So a participant that is
- * overdue is probed, and one that receives anything while it is overdue itself repeats its state. Only unanswered
- * probes remove a participant, not elapsed time.
+ * Silence alone does not remove a participant, because browsers run the timers of a hidden tab only once a minute. A
+ * hidden tab still receives messages, though. So when a participant has been silent for too long, the others send a
+ * message as a *probe*. A participant that receives any message when its own repeat is overdue sends its state. It is
+ * removed only if it leaves the probes unanswered.
  */
 import { fromByteString, toByteString } from '../../crdts/bytes.ts';
 import { HearsayError } from '../../crdts/error.ts';

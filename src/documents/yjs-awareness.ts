@@ -1,8 +1,9 @@
 /**
- * Carries the awareness of a Yjs document (cursors and names) over `Presence`.
+ * Shares the *awareness* of a Yjs document (Yjs's term for the cursors and names of its editors) through `Presence`
+ * (presence.ts).
  *
- * Presence alone decides who is gone. The awareness protocol would drop a client after 30 s without an update, which a hidden tab cannot send: its
- * timers run once a minute.
+ * Only `Presence` decides when a client is gone. Yjs's own rule, which drops a client after 30 s without an update, is
+ * disabled. It would drop hidden tabs, because their timers run only once a minute.
  */
 import { applyAwarenessUpdate, Awareness, encodeAwarenessUpdate, removeAwarenessStates } from 'y-protocols/awareness';
 import type * as Y from 'yjs';

@@ -1,10 +1,18 @@
 /**
- * A Yjs document as a `Library`.
+ * Adapts a Yjs document to the `Library` interface (library.ts), through which its changes are written to a log in the
+ * store.
  *
- * Every transaction that does not come from the log must reach the log, or later changes are unreadable. Yjs's `update` event is the cheap way to get
- * it, but the event is missed when an earlier listener throws, and has not fired yet while observers run. So transactions are noted as they begin, and
- * those that have reported no update are encoded from the document. An update that waits for missing changes (`pendingStructs`, `pendingDs`) fires no
- * event either, and is stored as it is.
+ * Every Yjs transaction must be written to the log, except those that apply changes from the log. If one is missed,
+ * later changes are unreadable. The cheap way to get a transaction's bytes is Yjs's `update` event, but that misses
+ * three cases:
+ *
+ * - An earlier listener throws, so the event never gets here.
+ * - The changes are needed while Yjs is still calling observers, before the event has fired.
+ * - An update refers to changes that the document lacks, so Yjs holds it back (`pendingStructs`, `pendingDs`) and fires
+ *   no event.
+ *
+ * For the first two, each transaction is noted as it begins. If no event has arrived for it, its changes are encoded
+ * from the document. In the third case, the update that Yjs holds back is stored as it is.
  */
 import * as Y from 'yjs';
 import { applyPending } from '../system/yjs-pending.ts';

@@ -1,6 +1,9 @@
 /**
- * The first content of a Yjs document, as an update that is identical wherever it is made. Yjs names each item by a random client id, so two people who
- * insert the same template get it twice. Here the client ids are derived from the content: equal content has equal names, and Yjs keeps one copy.
+ * Builds the initial content of a Yjs document, such as a template, as an update that is identical on every replica.
+ *
+ * Yjs identifies each inserted item by the random id of the client that inserted it. So if two people each insert the
+ * same template, the merged document has it twice. Here the client ids are derived from the content instead. Equal
+ * content then has equal ids, and Yjs keeps one copy.
  */
 import * as Y from 'yjs';
 import { crc32 } from '../../crdts/crc32.ts';

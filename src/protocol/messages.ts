@@ -4,10 +4,15 @@ import type { PresenceWord, Role } from './terms.ts';
  * chronological order.
  *
  * The clocks and records inside messages are encoded by crdts/, so they have the same format on the wire, in the change
- * sets of `hearsay/crdts`, and in tests. A field named `told` holds the dots that the sender's clock has gained since
- * it last advertised the clock on this link. Fields named `floors` refer to the GC watermarks.
+ * sets of `hearsay/crdts`, and in tests.
  *
- * Every message about data names its shard. There is only one shard, 0.
+ * Some fields occur in many messages:
+ *
+ * - `told` holds the dots that the sender's clock has gained since the sender last reported its clock on this
+ *   connection.
+ * - Fields whose names start with `floors` refer to the GC watermarks: per actor, the highest dot whose tombstone may
+ *   have been dropped (src/sync/watermarks.ts).
+ * - `shard` is in every message about data. It is always 0, because there is only one shard.
  */
 
 /** The protocol versions that this build supports. Only incompatible changes get a new number. */

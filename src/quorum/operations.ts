@@ -1,15 +1,16 @@
 /**
  * Operation ids make writes idempotent. The caller gives a write an id, and a retry with that id is not applied twice.
  *
- * A write with an id also stores a record at a system path, in the same batch. A retry, on this node or on any node
- * that the first attempt has reached, returns the first attempt's receipt. These records replicate like all others.
- * Their number is bounded by a time to live, and by `OPERATIONS_MAX` per node.
+ * A write with an id also stores a record of that id, in the same batch, at a path reserved for the store's own data.
+ * These records replicate like all others. A retry on any node that the first attempt has reached finds the record, and
+ * returns the first attempt's result instead of writing. The number of these records is bounded by a time to live, and
+ * by `OPERATIONS_MAX` per node. After a record expires, a retry is a new write.
  *
- * ⚑ try-once: the id's record may reach a node before the write itself, and the node that has the write may be gone
- * permanently. So an attempt counts as done only on a node that has all of its events. Elsewhere, a retry waits for
- * them and fails with `OperationPending` if they do not arrive. It does not write again, because the events may still
- * arrive from a node that is only offline, and the write would be applied twice. After the record expires, a retry is a
- * new write.
+ * ⚑ try-once: the id's record may reach a node before the write itself, and the write may never follow if the only node
+ * that has it is gone for good. So an attempt counts as done only on a node that has all of its events. On a node that
+ * has just the id's record, a retry waits for the events, and fails with `OperationPending` if they do not arrive. The
+ * retry does not write again, because the node with the events may merely be offline, and the write would then be
+ * applied twice.
  *
  * Limitation: a retry on a node that has not seen the first attempt writes again. To retry on another node, pass the
  * session of the first attempt, or refresh from a quorum first.

@@ -1,25 +1,29 @@
 /**
- * Tracks pending quorum writes, quorum reads and session waits. Each request is a condition on clocks and ends with one
- * `outcome` effect.
+ * Tracks pending quorum writes, quorum reads and session waits. Each request waits for a condition on clocks, and ends
+ * with one `outcome` effect. `copies` is the number of members that the request requires.
  *
- *     write   succeeds when `copies` members have advertised durable clocks that contain its dots
- *     read    asks `copies` − 1 members for the records in the range that the local clock lacks (answers.ts replies
- *             with a push and then `fetched`); succeeds when they have replied and their records are durable here,
- *             which also performs read repair
- *     clock   succeeds when the local durable clock contains the session's clock and this replica has everything that
- *             all members have; if it may not (a leaf, a new or restarted member), it reads all keys from one member
+ *     write   succeeds when `copies` members have reported durable clocks that contain the write's dots
+ *     read    asks `copies` − 1 other members for the records that this replica lacks in a range of paths
+ *             (answers.ts); succeeds when they have replied and their records are durable here, so the read
+ *             also repairs this replica
+ *     clock   a session wait; succeeds when the local durable clock contains the session's clock
  *
- * This replica counts as one copy if it is a member. For a read of several copies, it counts only once it has caught up
- * after starting, because it may lack writes that it once acknowledged. The members that count are fixed when the
- * request begins, or as soon as they are known (roster.ts). Members that are down count, but nodes that left or were
- * removed do not (membership.ts). With R + W > N, a read therefore includes a member that acknowledged the write.
+ * A session's clock omits the dots that all members have (session.ts), so a session wait also needs those to be here. A
+ * replica that may lack them (a leaf, or a new or restarted member) therefore reads all keys from one member as well.
+ *
+ * This replica counts as one copy if it is a member. But for a read of several copies, it does not count until it has
+ * caught up after starting, because it may lack writes that it once acknowledged.
+ *
+ * The set of members is fixed when the request begins, or as soon as it is known (roster.ts). It includes members that
+ * are down, but not nodes that left or were removed (membership.ts). So if the copies of a read (R) and of a write (W)
+ * add up to more than the number of members (N), the read includes a member that acknowledged the write.
  *
  * If the deadline passes, the outcome lists which members responded and which did not. A write is not rolled back, and
  * it replicates like any other.
  *
  * A read asks as few members as it needs, and prefers responsive ones. If a member is slow or its link closes, the read
- * asks another (a hedged request: Dean, Barroso, *The Tail at Scale*, 2013). A member that is suspect or has failed
- * repeatedly (breaker.ts) is asked only if there are too few others.
+ * asks another (a hedged request: Dean, Barroso, *The Tail at Scale*, 2013). A member that the failure detector
+ * suspects, or that has failed repeatedly (breaker.ts), is asked only if there are too few others.
  *
  * Source: DeCandia et al., *Dynamo* (2007), §4.5 (R, W, N) and §5 (read repair).
  */

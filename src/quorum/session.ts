@@ -2,8 +2,9 @@
  * Session tokens. A token records what a client has written and read, so that another member can catch up before it
  * serves that client.
  *
- * A token is a clock. A replica whose clock contains it provides read-your-writes, monotonic reads and monotonic
- * writes. (A later write there has seen the earlier one, and so replaces it.)
+ * A token is a clock. Once a replica's clock contains the token, the client reads its own writes there and never reads
+ * older data than before (read-your-writes and monotonic reads). Its writes also keep their order (monotonic writes),
+ * because a new write on that replica has seen the client's earlier one, and so replaces it.
  *
  * A token omits the dots that every member has, and lists only those still being replicated. It therefore stays small
  * unless a member is offline. A token larger than `SESSION_BYTES_MAX` is rejected with `SessionTooLarge`, never

@@ -1,6 +1,8 @@
 /**
- * Compares two clocks without sending them in full. One side sends a hash for each of 64 buckets of actors, and the
- * other replies with the entries of the buckets that differ. A clock with 10,000 ended actors takes 110 kB, but two
+ * Compares two clocks without sending them in full. The actors are divided into 64 buckets. One side sends a hash of
+ * each bucket, and the other replies with its clock entries for the buckets whose hashes differ.
+ *
+ * This matters because every process run leaves an actor in the clock. A clock with 10,000 actors takes 110 kB, but two
  * replicas that reconnect usually differ in only a few entries.
  */
 import { malformed } from '../../crdts/bytes.ts';

@@ -1,13 +1,14 @@
 /**
- * The fingerprint is a running 128-bit sum of the hashes of all live dots. Two replicas with equal clocks and no
- * per-record causal context must have equal fingerprints. If they differ, events were lost through bit rot or a bug,
- * and the consistency guard starts an audit (guard.ts).
+ * The fingerprint is a checksum of a replica's data: the 128-bit sum of the hashes of all live dots (those that hold a
+ * value), updated with every change. Two replicas with equal clocks and no per-record causal context must have equal
+ * fingerprints. If they differ, events were lost through bit rot or a bug, and the consistency guard checks the records
+ * (guard.ts).
  *
  * It is a sum and not an XOR. With XOR, a dot counted twice would vanish, and unrelated errors would cancel out more
  * easily.
  *
  * Records with a time to live are excluded, because replicas remove expired records at different times. Whether a
- * record has one depends only on its live dots, and is re-evaluated at each change.
+ * record has a time to live depends only on its live dots, so a record may enter or leave the sum whenever it changes.
  */
 import { fromByteString, Writer } from '../../crdts/bytes.ts';
 import { EMPTY_ROW, type Entry, expiryOf, type Row } from '../../crdts/record.ts';

@@ -1,8 +1,10 @@
 /**
  * The consistency guard detects lost events and recovers them. It never removes data.
  *
- * If neither side has per-record causal context or an unfinished anti-entropy round, equal clocks with different
- * fingerprints mean that events were lost, through bit rot or a bug. Each side then runs an audit:
+ * Each replica keeps a *running sum* of the hashes of its live dots, updated with every change: its fingerprint
+ * (fingerprint.ts). Two replicas with equal clocks must have equal fingerprints, provided that neither has per-record
+ * causal context or an unfinished anti-entropy round. A difference means that events were lost, through bit rot or a
+ * bug. It raises an *alarm*, and each side runs an *audit*, which recomputes the sum from its records:
  *
  *     alarm ──audit: sum all records──▶ the sum differs from the running sum: this node lost events.
  *       │                               It shrinks its clock to the dots it holds, closes all links and takes a new
@@ -10,29 +12,30 @@
  *       └──▶ the sum matches: this node is self-consistent. It compares the sums of 256 buckets of paths with the
  *            peer's, and each side copies its records in the differing buckets to the other.
  *
- * ⚑ never-remove: if only one side has a dot, there is no way to know which side is wrong. A user can notice and repeat
- * an undone delete, but cannot get back a lost record.
+ * ⚑ never-remove: if only one side has a dot, there is no way to know which side is wrong, so both keep the dot. That
+ * may undo a delete, which a user can notice and repeat. Removing the dot might lose a record for good.
  *
  * A record that vanishes from disk raises no alarm, because the stored running sum still includes it. So the same audit
  * also runs slowly and continuously from the moment the store opens. This is the *scrub*. It also checks the records
  * against the dot index, because the sum excludes tombstones and records with a time to live.
  *
- * A pass reads one page of records at a time and accounts for concurrent writes:
+ * Each pass of an audit or a scrub reads one page of records at a time, while writes continue:
  *
- *     rows: a, b, c │ d, e, …     a write to b updates the pass's sum as well as the running sum;
+ *     rows: a, b, c │ d, e, …     the pass has read b, so a write to b updates its sum as well as the running sum;
  *                   at            a write to d does not, because the pass will read d's new value
  *
  * Any read may find a record that cannot be decoded or is not where the index says. That read throws, so the record is
- * not mistaken for a deleted one. The record is treated as lost once a peer is available to resend it.
+ * not mistaken for a deleted one. Once a peer is available to resend the record, the node recovers as it does for lost
+ * events.
  *
  * A corrupt value that still decodes, such as a changed string, makes the sum wrong without showing which record is
- * affected. Comparing contents with a peer identifies it (record-repair.ts).
+ * affected. Comparing contents with a peer identifies the record (record-repair.ts).
  *
  * Limitation: the sum does not protect records with a time to live.
  *
- * If a node died before replicating an event, causal context that mentions the event is never pruned (`status` reports
- * `hasResidue`). Fingerprints are still compared in that case, because the record that carries the context applies the
- * event's removals on every member.
+ * Fingerprints are compared despite causal context in one case. If a node died before replicating an event, causal
+ * context that mentions the event is never pruned (`status` reports `hasResidue`). The comparison is still valid,
+ * because the context reaches every member with its record, and there removes the same values that the event removed.
  */
 import type { Dot } from '../../crdts/dot.ts';
 import { PATHS_END } from '../../crdts/engine.ts';

@@ -1,25 +1,27 @@
 /**
  * Repairs values that are corrupt but still decode.
  *
- * A single replica cannot tell which record is affected. It only sees that its records do not add up to the running
- * fingerprint, which was maintained as they were written. That difference can verify a repair. When the consistency
- * guard compares contents with a peer, both may hold the same dot with different payloads. The peer's payload is
- * correct if it accounts exactly for the difference:
+ * A single replica cannot tell which record is affected. It sees only that the hashes of its records do not add up to
+ * its fingerprint, the running sum that was updated as they were written. But the size of that error can verify a
+ * repair. When the consistency guard (guard.ts) compares contents with a peer, it may find a dot for which the two hold
+ * different payloads. The peer's payload is then a *candidate*. It is correct if using it would remove the error
+ * exactly:
  *
  *     owed = running sum − sum over the records          the error in the sum when the corruption was found
- *     h(theirs) − h(mine) = owed                         128-bit proof that the peer's value was also written here
+ *     hash(theirs) − hash(mine) = owed                   128-bit proof that the peer's value was also written here
  *
  * ⚑ proof: no value is replaced without this proof, so a peer with a corrupt disk changes nothing here. Each candidate
  * is tested alone first, and then all of a peer's candidates together. Records with a time to live are not in the sum,
- * so they can never be proven.
+ * so their repair can never be proven.
  *
- * Events that peers resend meanwhile are ambiguous. An event that was lost in the same incident reduces `owed`. An
- * event that had been replaced here, without the peers knowing, does not. So the proof is tried both with and without
- * all resent events. If a corrupt record changes in another way meanwhile, for example by an overwrite, no proof is
- * possible and nothing is repaired.
+ * During the repair, peers resend events that this replica had seen but no longer holds. Such an event may have been
+ * lost in the same incident, and then it explains part of `owed`. Or it may have been replaced here by a write that the
+ * peers have not seen, and then it explains nothing. The two cases look alike, so the proof is tried twice: with all
+ * resent events subtracted from `owed`, and with none. If a corrupt record changes in another way during the repair,
+ * for example by an overwrite, no proof is possible and nothing is repaired.
  *
- * This state is stored beside the fingerprint until the repair ends, because operators often restart a node that has a
- * problem.
+ * The state of a repair is stored beside the fingerprint until the repair ends. It must survive a restart, because
+ * operators often restart a node that has a problem.
  */
 import { Reader, Writer } from '../../crdts/bytes.ts';
 import { Clock } from '../../crdts/clock.ts';

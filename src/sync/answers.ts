@@ -1,22 +1,24 @@
 /**
- * Answers a peer's reads: sends the records of a path range that the peer's clock lacks, without waiting for the next
- * anti-entropy round.
+ * Answers a peer's reads. The peer names a range of paths, and gets the records in that range that it lacks, without
+ * waiting for the next anti-entropy round.
  *
  *     fetch(request, range) ──▶ records with a dot that the peer lacks, or with causal context ──▶ fetched(request)
  *
- * An answer works like a push, so its cost depends on how much the replicas differ. In sync, it is one small message
- * each way. After `fetched`, the peer has everything in the range that the local clock contained when the request
- * arrived.
+ * An answer works like a push, so its cost depends on how much the replicas differ. If they are in sync, it is one
+ * small message each way. After `fetched`, the peer has everything in the range that the local clock contained when the
+ * request arrived.
  *
- * A record that only lost dots is also found: by its tombstone, by the dot that replaced the lost ones, or by its
- * causal context. If the tombstone was dropped and the peer's clock is below the GC watermark, the answer lists the
- * range's live dots.
+ * The peer also learns of values that were deleted or overwritten here. Such a record is sent because it holds a
+ * tombstone or a replacing dot that the peer lacks, or because it has causal context. That fails if the tombstone was
+ * already dropped, which the GC watermarks show (watermarks.ts). The answer then also lists the dots in the range that
+ * are still live, and the peer removes the others.
  *
- * The requests of one link are answered in order, in short reads, while the send window has room.
+ * The requests of one link are answered in order, a page of records at a time, while the send window has room
+ * (outbox.ts).
  *
  * ⚑ one-instant: a page's records, its live dots and the clocks sent with them are read in one synchronous step.
- * ⚑ returning: a member that may lack data held by all members catches up before it answers, because the caller assumes
- * that it has every acknowledged write.
+ * ⚑ returning: a member that may lack data that all other members hold, such as a new or restored one, catches up
+ * before it answers. The reader assumes that the member has every write that it acknowledged.
  */
 import { toByteString, Writer } from '../../crdts/bytes.ts';
 import { documentsAt } from '../../crdts/chunk-path.ts';

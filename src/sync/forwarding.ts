@@ -1,23 +1,26 @@
 /**
  * The forwarding policy: which received records are pushed on to which peers immediately.
  *
- * Without forwarding, each node between the writer and a peer adds one anti-entropy round's delay. Only latency depends
- * on it, because a round delivers whatever is not forwarded. There are three rules:
+ * Without forwarding, a write waits for an anti-entropy round at each node between the writer and a peer. Forwarding
+ * affects only latency, because a round delivers whatever is not forwarded. There are three rules:
  *
  * 1. Records from a leaf go to every peer, as if they were written here.
- * 2. Records of a writer go to a peer that is observed to get them only from here (see below).
- * 3. Records of a member go to a peer that has reported that it cannot reach that member. Every node sends these
- *    reports, but only members act on them. That code is in second-hop.ts, which a web page does not load.
+ * 2. A writer's records go to a peer that seems to have no other route to that writer (see below).
+ * 3. A member's records go to a peer that has reported that it cannot reach that member.
  *
- * Rule 2 covers what rule 3 cannot: nodes further from the writer, routes through a leaf, and older builds.
+ * Every node sends the reports for rule 3, but only members act on them. That code is in second-hop.ts, which a web
+ * page does not load. Rule 2 covers what rule 3 cannot: nodes further from the writer, routes through a leaf, and older
+ * builds.
  *
  *     A ── B ── this ── C      A's events are pushed to C as soon as they arrive here
  *
- * Detection starts once the peer has been in sync (`Link.routes`). If a round has to deliver another node's events after waiting for
- * that node, its later events are forwarded. If the peer advertises a dot that is still in flight from here, it has
- * another route, and forwarding stops.
+ * For rule 2, this node starts to observe C once C has been in sync (`Link.routes`). A round first gives A time to
+ * deliver its own events to C. If the round still has to deliver them, A's later events are forwarded to C. If C
+ * reports that it has one of them while the forwarded copy is still in flight, C has another route, and forwarding
+ * stops.
  *
- * Limitation: the write that triggers detection is still delayed. So may all writes be if two routes are equally fast.
+ * Limitation: the write that reveals the missing route is itself still delayed. If two routes are equally fast, all
+ * writes may be delayed.
  */
 import type { Clock } from '../../crdts/clock.ts';
 import type { Actor, Dot } from '../../crdts/dot.ts';

@@ -1,18 +1,19 @@
 /**
- * A compact encoding of the dots that both sides have seen and this side has removed. It is sent to a peer that was
- * offline for a long time.
+ * A compact encoding of the dots that both replicas have seen and this one has removed. It tells a peer that was
+ * offline for a long time which of its values are gone.
  *
- * A clock needs at least two bytes per interval. If 1,000 of 100,000 records were removed, this encoding needs about
- * one byte for each. It stores run lengths:
+ * Encoded as a clock, these dots would need at least two bytes per interval. If 1,000 of 100,000 records were removed,
+ * this encoding needs about one byte per removed record. It stores the lengths of the alternating runs of live and
+ * removed dots:
  *
  *     seen      1 2 3 4 5 6 7 8 9 10 …      removed: 4, 5, 9
  *     lengths   3 live, 2 removed, 3 live, 1 removed
  *
  * Each length becomes a series of yes-or-no questions ("over 1? over 3? over 7?"). An adaptive arithmetic coder encodes
- * the answers, using fewer bits for likelier ones. The encoder and the decoder ask the same questions and so learn the
- * same probabilities.
+ * the answers, using fewer bits for likelier ones. It estimates the probabilities from the answers so far. The decoder
+ * sees the same answers and makes the same estimates, so the probabilities need not be sent.
  *
- * Source: Rissanen, Langdon, *Arithmetic coding* (1979). The range is divided as in Mahoney's lpaq.
+ * Source: Rissanen, Langdon, *Arithmetic coding* (1979). The coder divides its range as in Mahoney's lpaq.
  */
 import { malformed, type Reader, Writer } from '../../crdts/bytes.ts';
 import { Clock, gapsIn } from '../../crdts/clock.ts';

@@ -1,16 +1,17 @@
 /**
  * Limits how much a leaf may claim to have seen.
  *
- * A clock costs its sender only two bytes per interval, and a member cannot distinguish events that have yet to arrive
- * from invented ones. The part of a leaf's clock that the member lacks is stored as causal context on the leaf's
- * records until an anti-entropy round delivers those events. Invented events are never delivered.
+ * When a leaf sends records, the part of its clock that the member lacks is stored with them as causal context. The
+ * context stays until an anti-entropy round delivers those events. If the leaf invented the events, they never arrive,
+ * and the context stays forever. The member cannot tell invented events from real ones that have yet to arrive, and
+ * inventing them is cheap: a clock takes only two bytes per interval to send.
  *
- * This module therefore limits the size of a leaf's clocks and the causal context that a leaf can create. When much is
- * already stored, a leaf may add only a little. An honest leaf hits the limit only if it has seen far more than this
- * member. Such a member was offline, and will have caught up when the leaf retries.
+ * This module therefore limits the size of a leaf's clocks and the causal context that a leaf can create. When much
+ * context is already stored, a leaf may add only a little. An honest leaf hits the limit only if it has seen far more
+ * than this member. That means the member was offline, and it will have caught up when the leaf retries.
  *
- * Limitation: a cluster with more process runs than `CAUSAL_CONTEXT_INTERVALS_MAX` cannot be restored from a leaf
- * alone.
+ * Limitation: each process run adds an interval to the clock. So a cluster with more process runs than
+ * `CAUSAL_CONTEXT_INTERVALS_MAX` cannot be restored from a leaf alone.
  */
 import type { Clock } from '../../crdts/clock.ts';
 import type { Actor } from '../../crdts/dot.ts';

@@ -1,14 +1,17 @@
 /**
  * Validates the sync stream from a leaf.
  *
- * A leaf is untrusted, and its clock is valid only for its prefixes. cluster/grants.ts decides what it may do, and
+ * A leaf is untrusted, and its clock is valid only for its prefixes. cluster/grants.ts decides what a leaf may do, and
  * leaf-clocks.ts limits how much it may claim to have seen. This module applies those rules to each message.
  *
- * ⚑ leaf-ahead: a leaf's round whose target is below the leaf's GC watermarks completes only if the local clock
- * contains everything the leaf had seen from other writers, or if no other member can deliver more. The leaf dropped
- * its tombstones because a member reported that all members had them, so that member did not know of this node. Other
- * unknown members may still send the deleted dots here. If the local clock already contained the deletes, those dots
- * would never be removed.
+ * ⚑ leaf-ahead: a leaf may already have dropped the tombstones of deletes that this member has not seen. Its
+ * anti-entropy round then completes only if the local clock contains everything that the leaf had seen from other
+ * writers, or if no other member can deliver more.
+ *
+ * The reason: the leaf dropped the tombstones because some member reported that all members had them. So that member
+ * did not know of this one. It may have been unaware of other members too, and those may still send the deleted values
+ * here. Completing the round would add the deletes to the local clock without any tombstone, so a deleted value that
+ * arrived afterwards would never be removed.
  */
 import { Clock } from '../../crdts/clock.ts';
 import type { Actor } from '../../crdts/dot.ts';

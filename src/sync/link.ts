@@ -1,18 +1,20 @@
 /**
- * A link: one replica's state for one connection, and its send queue.
+ * A link: one replica's state for one connection, and its send queue. Both sides open with a `hello` message and then
+ * compare clocks:
  *
  *     hello ──peer's hello──▶ comparing ──peer's clock is known──▶ ready ──▶ closed
  *
  * The queue gives two guarantees:
- * - Durability: a message is sent only when everything in the store at the time it was queued is durable. Each message
- *   records the number of the batch that it waits for.
- * - Order: no message overtakes an earlier one, because its meaning depends on them. For example, a record's coverage
- *   is the clock as advertised so far.
+ *
+ * - Durability: a message is not sent until everything that was in the store when it was queued is durable. Each
+ *   message records the number of the commit batch that it waits for.
+ * - Order: no message overtakes an earlier one, because its meaning depends on the earlier ones. For example, the peer
+ *   joins a record using the sender's clock as the earlier messages have reported it.
+ *
+ * A message longer than a *frame* (the most that is sent in one piece) is split into *parts* when it is sent. On a link
+ * with a leaf, pacer.ts sets the frame size.
  *
  * Heartbeats and acknowledgements of parts say nothing about data, so they bypass the queue.
- *
- * A message longer than a frame is split into parts when it is sent. On a link with a leaf, pacer.ts sets the frame
- * size.
  */
 import type { Effect, LinkId, Now, PresenceWord, Role } from '../protocol/terms.ts';
 import { Reader, Writer } from '../../crdts/bytes.ts';

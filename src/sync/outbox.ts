@@ -1,13 +1,16 @@
 /**
  * Tracks the data messages in flight to one peer, from when they are queued until the peer has them on disk.
  *
+ * The *send window* limits the bytes in flight. Without it, messages for a slow peer would pile up here and be stale
+ * when sent. The peer confirms in two steps: `arrived` when it has applied a message, and an acknowledgement when the
+ * message is durable.
+ *
  *     send ──▶ in flight, occupies the window ──arrived──▶ window space is freed
  *                                             └──acknowledged──▶ removed; the peer's clock has its dots
  *
- * Without a window, frames for a slow peer would pile up here and be stale when sent. Invariant: a message is started
- * only if the window has room. A record too large for one message is sent in portions.
+ * Invariant: a message is started only if the window has room. A record too large for one message is sent in portions.
  *
- * ⚑ one-instant: for each frame, the records are read and the local clock is advertised in one synchronous step.
+ * ⚑ one-instant: a message's records, and the local clock that is sent with them, are read in one synchronous step.
  *
  * Other modules decide what to send: pushes (sender.ts), anti-entropy rounds (round.ts) and answers to reads
  * (answers.ts).

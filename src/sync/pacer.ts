@@ -1,14 +1,18 @@
 /**
- * Sizes the send window and the frames of a link with a leaf to the speed of the line.
+ * Adapts a link with a leaf to the speed of the network. It sets two sizes: that of a *frame* (one WebSocket message),
+ * and that of the *send window* (the bytes that may be in flight before the peer confirms them).
  *
- * A browser reports only whole WebSocket messages. At 16 kbit/s a 64 KiB frame takes 33 s, which a page cannot tell
- * from silence, and a 256 KiB window delays every acknowledgement and cursor behind it by two minutes.
+ * Fixed sizes fail on a slow network, because a browser reports only whole WebSocket messages. At 16 kbit/s a 64 KiB
+ * frame takes 33 s, during which the page sees only silence. A full window of 256 KiB delays every acknowledgement and
+ * cursor update queued behind it by two minutes.
  *
- * Each confirmation is a sample: `bytes` were in flight, and took `delayMs`. The window becomes what the line delivers
- * at that rate in one round trip plus `QUEUE_MS`. Example: 16 KiB confirmed after 8.2 s with a round trip of 5 s give a
- * window of 14 KiB, and frames of 3.5 KiB. A fast line reaches the full window after two round trips.
+ * Each confirmation from the peer measures the rate: the bytes that were in flight, divided by the time until the
+ * confirmation. The window is set to what the network delivers at that rate in one round trip plus `QUEUE_MS`. Example:
+ * 16 KiB confirmed after 8.2 s with a round trip of 5 s give a window of 14 KiB, and frames of 3.5 KiB. A fast network
+ * reaches the full window after two round trips.
  *
- * Limit: a slow disk at the peer, or a queue in the other direction, looks like a slow line until the next fast sample.
+ * Limitation: a slow disk at the peer, or a queue in the other direction, looks like a slow network until the next fast
+ * confirmation.
  */
 import { WINDOW_BYTES_MAX } from '../protocol/messages.ts';
 

@@ -1,17 +1,20 @@
 /**
- * Reassembles messages that arrive in parts. One instance serves all links, so that it can bound their total memory.
+ * Reassembles large messages, which arrive in parts. One instance serves all links, so that it can bound the total
+ * memory of their buffers.
  *
- * An honest peer keeps at most `WINDOW_BYTES_MAX` of parts in flight. Delaying acknowledgements therefore applies
- * backpressure, and no peer has to be rejected for lack of memory:
+ * An honest peer stops sending when `WINDOW_BYTES_MAX` of its parts are unacknowledged. So when memory is short, this
+ * module pauses peers by delaying acknowledgements, and no peer has to be rejected:
  *
- *     total up to PARTS_BYTES_MAX:   each part is acknowledged when it arrives
- *     above that:                    only one link has the turn, members before leaves; the other links'
- *                                    parts are acknowledged when a message completes or its link closes
- *
- * Invariant: the buffers hold at most `PARTS_BYTES_MAX`, plus one whole message, plus one window per link. Parts are
- * not empty and not nested. Before the hello, a message is limited to the maximum size of a hello.
+ *     up to PARTS_BYTES_MAX buffered:   each part is acknowledged when it arrives
+ *     above that:                       one link is chosen (it has the *turn*), a member if possible, and only its
+ *                                       parts are acknowledged; the other links wait until memory is freed by a
+ *                                       completed message or a closed link
  *
  * The link that has the turn is closed if it keeps others waiting for `TURN_MS`.
+ *
+ * Invariant: the buffers hold at most `PARTS_BYTES_MAX`, plus one whole message, plus `WINDOW_BYTES_MAX` per link.
+ * Parts are not empty and not nested. Until the peer's opening `hello` message has arrived, a message may be no larger
+ * than the largest `hello`.
  */
 import { malformed, Writer } from '../../crdts/bytes.ts';
 import { HearsayError } from '../../crdts/error.ts';

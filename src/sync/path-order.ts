@@ -1,12 +1,13 @@
 /**
- * Scans the records under a leaf's prefixes in path order, as an alternative to walking the dot index.
+ * Finds the records to send to a leaf by scanning its prefixes in path order. This is an alternative to the usual way,
+ * which looks up each dot that the peer lacks in the dot index.
  *
- * A newly opened page lacks every event ever written, but few of them are under its prefixes. Looking up each event
- * takes a member over a second per million, while this scan reads only the records under the prefixes. It also serves
- * to list which of the dots that the page has seen are still live.
+ * A newly opened web page lacks every event ever written, but few of those events are under its prefixes. Looking them
+ * all up takes a member over a second per million, while this scan reads only the records under the prefixes. The scan
+ * is also used to list which of the dots that the leaf has seen are still live (round.ts).
  *
- * Limitation: the index walk detects a record that has vanished from the disk (`rowOf`), but this scan does not. The
- * scrub finds such records (src/repair/guard.ts).
+ * Limitation: a lookup in the index notices a record that has vanished from the disk (`rowOf`), but this scan does not.
+ * The background scrub finds such records (src/repair/guard.ts).
  */
 import { type Clock, dotCountOf } from '../../crdts/clock.ts';
 import type { Engine } from '../../crdts/engine.ts';

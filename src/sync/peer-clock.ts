@@ -1,11 +1,14 @@
 /**
- * A peer's clock, stored as its difference from the local clock.
+ * A peer's clock, stored as its difference from the local clock (`mine`):
  *
- * A full copy per peer would need an entry for every actor that ever existed. Sync works with the differences anyway:
- * `behind` is what rounds must send, and `ahead` is what they will receive and what per-record causal context is built
- * from. In sync, both are empty however large the clocks are.
+ *     behind   the dots that the peer lacks; anti-entropy rounds must send these
+ *     ahead    the dots that this replica lacks; the peer's rounds will deliver these, and until then they
+ *              are stored as causal context with the records that the peer sends
  *
- * Invariant: behind ⊆ mine and ahead ∩ mine = ∅. The peer's advertised clock is (mine − behind) ∪ ahead.
+ * A full copy per peer would need an entry for every actor that ever existed, and sync needs only the differences. When
+ * the two replicas are in sync, both sets are empty, however large the clocks are.
+ *
+ * Invariant: behind ⊆ mine and ahead ∩ mine = ∅. The clock that the peer has reported is (mine − behind) ∪ ahead.
  */
 import { Clock, type DotSet, gapsIn } from '../../crdts/clock.ts';
 import type { Actor } from '../../crdts/dot.ts';

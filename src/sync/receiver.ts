@@ -1,22 +1,29 @@
 /**
  * The receiving half of a sync stream. It applies records and anti-entropy rounds from one peer, and acknowledges them
- * once they are durable.
+ * once they are durable. trust.ts decides how the peer's input is validated.
+ *
+ * A round's *target* is the part of the sender's clock that the local clock lacked when the round began. Later changes
+ * do not affect it.
  *
  *     no round ──begin──▶ open ──complete, all applied──▶ no round; the local clock contains the target
  *                          │  └──complete, local dots unaccounted for──▶ `named` is sent; still open
  *                          └──a record is refused──▶ failed ──complete──▶ ignored, counted, reported to the sender
  *
- * ⚑ exact-push, residue: records add exactly the received dots to the local clock. The rest of their coverage is stored
- * as per-record causal context (Engine.receive).
- * ⚑ complete-last: only `complete` adds the target to the local clock, and only if every record of the round was
+ * ⚑ exact-push, residue: a received record adds exactly its own dots to the local clock. Whatever else the sender had
+ * seen is stored with the record as causal context (Engine.receive).
+ * ⚑ complete-last: the target is added to the local clock only by `complete`, and only if every record of the round was
  * applied.
- * ⚑ accounted: a full round completes only if every dot of the target held here was sent in the round or was in a
- * listed scope. A leaf may have delivered such a dot meanwhile, and the sender has not said whether it is still live.
- * ⚑ dead-last: dead dots are removed only when the round completes. Until then the local clock lacks the events that
- * replaced them, and other replicas with an equal clock still hold them.
  *
- * The target is the part of the sender's clock that the local clock lacked when the round began. Later changes do not
- * affect it. trust.ts decides how the sender's input is validated.
+ * If the sender has dropped tombstones that this replica needs, it runs a *full* round (round.ts). It then also sends
+ * lists, each of which says which dots of some set (its *scope*) are still live. The other dots of the scope are
+ * *dead*.
+ *
+ * ⚑ accounted: a full round completes only if every dot of the target that is held here was either sent in the round or
+ * in a scope. Any other such dot, which a leaf may have delivered during the round, could be live or dead. The message
+ * `named` asks the sender about it.
+ * ⚑ dead-last: dead dots are not removed until the round completes, because until then the local clock lacks the events
+ * that replaced them. Removing them earlier would make this replica differ from others that have an equal clock and
+ * still hold them.
  */
 import { Reader, refuseUnless, toByteString } from '../../crdts/bytes.ts';
 import { checkRecord } from '../../crdts/check.ts';

@@ -1,9 +1,10 @@
 /**
  * The replication backlog: the events that a peer lacks and this replica may send to it.
  *
- * A member sends everything. A leaf sends its own writes and forwards what its grant covers. The peer must get the rest
- * from members: membership records, keys outside the leaf's token, and events overwritten before they reached the leaf.
- * A leaf therefore counts as in sync with a member that lacks only such events.
+ * A member sends everything. A leaf sends its own writes, and those of other writers where its access rights allow.
+ * Some events in a leaf's clock can therefore reach the peer only from a member: membership records, writes to keys
+ * outside the leaf's rights, and events that were overwritten before they reached the leaf. Those are not in the leaf's
+ * backlog, so a leaf counts as in sync with a member that lacks only such events.
  */
 import { Clock, dotCountOf } from '../../crdts/clock.ts';
 import type { Core } from './core.ts';

@@ -1,22 +1,23 @@
 /**
- * Decides when a reset tombstone (`mark` in the code) may be dropped.
+ * Decides when the tombstone of a counter reset (a *reset tombstone*, `mark` in the code) may be dropped.
  *
- * Resetting a counter leaves a tombstone that names the chains of additions that the reset saw. It also affects
- * additions that the reset did not see, so it must meet more conditions than other tombstones (tombstones.ts):
+ * A counter stores one running total per actor, called a *chain* (crdts/types/counter.ts). A reset tombstone names the
+ * chains that the reset saw, and how much to subtract from each. If a named chain grew concurrently and arrived after
+ * the tombstone was dropped, its whole total would count again. So a reset tombstone must meet more conditions than
+ * other tombstones (tombstones.ts):
  *
- * ⚑ mark-heard: every actor that it names has been *heard*. This means that a known clock of the actor's replica
- * contains the tombstone, and the local clock contains that whole clock. The actor will then not extend a named chain,
- * and all its earlier additions are here. Another replica's report of this counts once the local clock contains the
- * clock that the reporter had at the time.
- * ⚑ ended-heard: an actor that has *ended* counts as heard once such a clock is known for every member. Its own node's
- * record of where it ended may be outdated (after a restore from backup), and other members may have more of its
- * events. For a leaf's actor, this replica must also have everything that the leaf has, because no member may have it
- * yet.
+ * ⚑ mark-heard: every actor that it names has been *heard*. An actor is heard when its replica has reported a clock
+ * that contains the tombstone, and the local clock contains that whole clock. Having seen the reset, the actor will not
+ * extend a named chain, and all its earlier additions are here.
+ * ⚑ ended-heard: an actor whose process run has *ended* cannot report. It counts as heard once every member has
+ * reported such a clock. It is not enough that the actor's node has recorded its last event: that node may have been
+ * restored from a backup, and other members may have later events. If the actor belonged to a leaf, this replica must
+ * also have everything that the leaf has, because the leaf may have events that no member has yet.
  * ⚑ mark-chain: the record holds no dot of a named chain.
  *
- * Members ask each other about reset tombstones. A member that has dropped one has heard all required actors, and so
- * has any replica whose clock contains that member's clock at the time. Such a *claim* takes effect when the local
- * clock has caught up that far.
+ * Members also learn from each other. A member reports which actors it has heard, and, when asked, which reset
+ * tombstones it has dropped, which implies that it has heard all their actors. Such a report is a *claim*. It takes
+ * effect here once the local clock contains the clock that the reporter had at the time.
  */
 import { Reader, Writer } from '../../crdts/bytes.ts';
 import { Clock, gapsIn } from '../../crdts/clock.ts';

@@ -1,24 +1,28 @@
 /**
- * An anti-entropy round: a walk over the dots that the peer lacks. Afterwards the peer's clock contains the local clock
- * as it was when the walk began.
+ * The sending side of an anti-entropy round. After a round, the peer's clock contains the local clock as it was when
+ * the round began.
+ *
+ * The round notes the dots that the peer lacks (the *target*). It *walks* through them in the dot index, and sends
+ * every record that holds one. The `complete` message then lets the peer add the target to its clock.
  *
  *     walking ──walk done, changed paths sent──▶ listing (full round) ──▶ completing ──acknowledged──▶ done
  *        └──too many changed paths──▶ overrun       └──a record may not be sent──▶ withheld
  *
- * The round notes what the peer lacks (the *target*) and sends every record that holds a dot of it. The `complete`
- * message then lets the peer add the target to its clock. Three rules keep this correct while records change:
+ * A replica remembers the highest dot per actor whose tombstone it has dropped (its *GC watermarks*). If the peer lacks
+ * a dot up to a watermark, it may have missed a delete. The round is then a *full* round (`isSlow`): among the dots
+ * that both sides have seen, it lists those still held here (message `alive`), and the peer removes the rest.
  *
- * ⚑ changed-ahead: a record that loses a dot ahead of the walk is put on a list. Its current state is sent too, even if
- * it is empty.
- * ⚑ skip-known: a path is skipped only if the peer has every dot that its record held when the round began. A path on
- * the list is never skipped.
- * ⚑ late-floors: `complete` carries the GC watermarks as of the time it is sent.
+ * Three rules keep a round correct while records change:
  *
- * If the peer's clock is below the GC watermarks, tombstones that it needs may have been dropped. The round is then a
- * *full* round (`isSlow`): among the dots that both sides have seen, it lists those still held here (message `alive`),
- * and the peer removes the rest.
+ * ⚑ changed-ahead: if a record loses a dot that the walk has not reached yet, the walk would miss that record. So its
+ * path is put on the list of *changed paths*, and its current state is sent too, even if it is empty.
+ * ⚑ skip-known: a path is skipped only if the peer has every dot that its record held when the round began. A changed
+ * path is never skipped.
+ * ⚑ late-floors: `complete` carries the GC watermarks as of the time it is sent, because tombstones may be dropped
+ * during the round.
  *
- * A leaf's rounds complete only its own actors, because the rest of its clock is valid only for its prefixes.
+ * When the sender is a leaf, `complete` adds only the leaf's own actors to the peer's clock, because the rest of the
+ * leaf's clock is valid only for its prefixes.
  */
 import type { Now } from '../protocol/terms.ts';
 import { Writer } from '../../crdts/bytes.ts';

@@ -1,16 +1,19 @@
 /**
- * The members' part of the forwarding policy (forwarding.ts): it forwards a member's records to a peer that has
- * reported that it cannot reach that member.
+ * The part of the forwarding policy (forwarding.ts) that only members run. It forwards a member's records to a peer
+ * that has reported that it cannot reach that member.
  *
  *       ┌── B ──┐
- *     A           D      A and D both reach B and C. B and C know this and independently choose B to forward
- *       └── C ──┘        A's writes: among the nodes in between, B comes next after A in the ring of ids.
+ *     A           D      A and D cannot reach each other, but both reach B and C.
+ *       └── C ──┘
  *
- * A write thus crosses two hops without waiting for a round, and reaches each node once. Only the writer's neighbours
- * forward to members, because nodes further away do not know the other routes (forwarding.ts). Leaves have few links, so
- * they get records that arrived by any route.
+ * B and C both know these routes, so they choose the same node to forward A's writes without asking each other. They
+ * sort the nodes in between by id and take the first one after A's id, wrapping around at the end.
  *
- * Only latency depends on this. An anti-entropy round delivers what is not forwarded, for example if B is an older
+ * A write thus crosses two hops without waiting for an anti-entropy round, and reaches each node once. A node forwards
+ * to a member only the records that came directly from their writer, because nodes further away do not know the other
+ * routes (forwarding.ts handles those). Leaves have few links, so records are forwarded to a leaf however they arrived.
+ *
+ * Forwarding affects only latency. A round delivers what is not forwarded, for example if the chosen node runs an older
  * build.
  */
 import type { SentRecord } from '../../crdts/record.ts';

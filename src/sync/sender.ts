@@ -1,14 +1,19 @@
 /**
- * The sending half of a sync stream. It brings one peer's clock up to the local clock.
+ * The sending half of a sync stream. It sends one peer everything that the peer lacks, in three ways:
+ *
+ * - A *push* immediately sends records that were just written. It adds only their dots to the peer's clock.
+ * - An anti-entropy *round* (round.ts) sends whatever is still missing. One round runs at a time.
+ * - An *answer* (answers.ts) sends the records that the peer has asked to read. It takes priority over the other two.
+ *
+ * Rounds are scheduled as follows:
  *
  *     idle ──peer lacks dots for roundDelayMs──▶ round running ──completed──▶ idle
- *                                                  ├──overrun──▶ restart with a longer list of changed paths
- *                                                  ├──withheld──▶ idle; this target is not retried
- *                                                  └──refused──▶ idle; retry with exponential backoff
+ *                                                  ├──overrun──▶ restart with room for more changed paths
+ *                                                  ├──withheld──▶ idle; these dots are not tried again
+ *                                                  └──refused by the peer──▶ idle; retry with exponential backoff
  *
- * A *push* immediately sends records that were just written. It adds only their dots to the peer's clock. An
- * anti-entropy *round* (round.ts) sends whatever is still missing, and only one runs at a time. *Answers* to the peer's
- * reads (answers.ts) take priority over both.
+ * A round is *overrun* if more records change during it than it can track. It is *withheld* if this replica is a leaf
+ * whose current token does not allow it to send one of its own writes.
  */
 import type { Now } from '../protocol/terms.ts';
 import { Clock } from '../../crdts/clock.ts';

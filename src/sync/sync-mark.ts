@@ -1,8 +1,9 @@
 /**
- * A sync point: everything that this replica had when the point was created, and everything that its peers had
- * advertised.
+ * A sync point: a fixed goal to wait for when syncing. It is reached when the connected peers have everything that this
+ * replica had when the point was created, and this replica has everything that they had reported.
  *
- * Waiting for equal clocks would not work. Under constant writing, some replica always lacks something.
+ * The goal is fixed because waiting for equal clocks might never end: under constant writing, some replica always lacks
+ * something.
  */
 import type { Clock } from '../../crdts/clock.ts';
 import type { Core } from './core.ts';

@@ -1,16 +1,18 @@
 /**
  * Garbage collection of tombstones. Each replica decides by itself when to drop one:
  *
- * ⚑ ghost-known: every member's advertised clock contains the tombstone, and its record has no causal context here.
+ * ⚑ ghost-known: a tombstone may be dropped when every member has reported a clock that contains it, and the local
+ * record that holds it has no causal context.
  *
  * A counter's reset tombstone has further conditions (reset-tombstones.ts). A leaf does not know all members' clocks,
- * so it asks a member and drops the tombstones reported as stable.
+ * so it asks a member which of its tombstones meet the rule (are *stable*), and drops those.
  *
  * `#waits` is the single source of the reasons to keep a tombstone. It drives both collection and diagnostics.
  *
- * Dropping a tombstone raises its actor's GC watermark (Engine.dropTombstone), so peers that missed it get a full
- * anti-entropy round. Dropping late costs 30 bytes. If a tombstone is dropped too early, as for a member restored from
- * a backup, the full round repairs the difference.
+ * Dropping a tombstone late only costs 30 bytes. Dropping one too early is also safe, and can happen when a member is
+ * restored from a backup that lacks it. The replica remembers the highest dot that it has dropped per actor (the *GC
+ * watermark*; Engine.dropTombstone). A peer that lacks a dot up to there gets a *full* anti-entropy round, which tells
+ * it which of its values still exist (round.ts).
  */
 import { Clock, dotsOf } from '../../crdts/clock.ts';
 import type { Dot } from '../../crdts/dot.ts';

@@ -1,12 +1,12 @@
 /**
- * Carries trace contexts over one link, so that a distributed trace shows a write arriving on other nodes (Sigelman et
- * al., *Dapper*, 2010).
+ * Carries trace contexts (the ids that tie a write to a distributed trace) over one link, so that the trace shows the
+ * write arriving on other nodes (Sigelman et al., *Dapper*, 2010).
  *
- *     write with a context ─▶ trace(dots, context) ─▶ … ─▶ expected ─▶ records with one of the dots ─▶ effect `traced`
+ * The writer sends a `trace` message with the context and the write's dots, just before it pushes the records. The
+ * receiver keeps the context until a record with one of those dots arrives, and then returns the effect `traced`.
  *
- * The context is opaque bytes here, and replication does not depend on it. It is sent only for traced writes, only
- * between members, and just before the pushed records. It is never forwarded or waited for. If it is lost, the trace is
- * incomplete.
+ * The context is opaque bytes here, and replication does not depend on it. It is sent only for traced writes, and only
+ * between members. It is never forwarded or waited for. If it is lost, the trace is incomplete.
  *
  * ⚑ bounded: tracing must never overload a link. A peer that acknowledges nothing gets at most `SENT_MAX` contexts. At
  * most `EXPECTED_MAX` contexts wait for their records.

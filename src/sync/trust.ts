@@ -1,9 +1,10 @@
 /**
- * Validates a peer's sync stream, so that the receiver does not depend on the peer's role. A member is trusted
- * completely. A leaf is trusted only about what it may do and can know (leaf-trust.ts).
+ * The interface through which the receiver (receiver.ts) validates a peer's messages. There is one implementation per
+ * role, so the receiver need not know whether the peer is a member or a leaf. A member is trusted completely. A leaf is
+ * trusted only within its access rights, and only about the paths that it holds (leaf-trust.ts).
  *
- * If an honest leaf could have made the mistake, the record or `complete` is refused and the stream continues. Any
- * other violation closes the link: the `check…` methods throw `NotPermitted` or `ClockTooLarge`.
+ * If a violation could be an honest leaf's mistake, that record or `complete` message is refused and the stream
+ * continues. Any other violation closes the link: the `check…` methods throw `NotPermitted` or `ClockTooLarge`.
  */
 import type { Clock } from '../../crdts/clock.ts';
 import type { Actor } from '../../crdts/dot.ts';

@@ -1,10 +1,11 @@
 /**
- * GC watermarks. A replica that drops a tombstone records the highest dropped dot per actor (Engine.dropTombstone). A
- * peer that lacks a dot below the watermark may have missed a delete whose tombstone is gone. It needs a full
- * anti-entropy round, which lists the live dots.
+ * Garbage collection (GC) watermarks. When a replica drops tombstones, it remembers the highest dropped dot of each
+ * actor: that actor's *watermark* (Engine.dropTombstone). A peer that lacks a dot at or below the watermark may have
+ * missed a delete whose tombstone is gone. That peer needs a *full* anti-entropy round, which lists the dots that are
+ * still live so that the peer can remove the others.
  *
- * Invariant: watermarks only rise. One that is too high costs a full round. One that is too low would revive deleted
- * data.
+ * Invariant: watermarks only rise. One that is too high costs an unnecessary full round. One that is too low would
+ * revive deleted data.
  */
 import type { Clock } from '../../crdts/clock.ts';
 

@@ -1,9 +1,11 @@
 /**
- * Bounds the memory that a message's records would use, before they are decoded. A dot takes two bytes on the wire and
- * a hundred in memory. An empty record is just as cheap to send, and a causal context can consist of nothing but gaps.
+ * Rejects a message whose records would use too much memory once decoded. A small message can decode to something
+ * large: a dot takes two bytes on the wire and a hundred in memory. Empty records, and the gaps in a causal context,
+ * are just as cheap to send.
  *
- * A single frame is too small to matter. A multi-part message is scanned first, without keeping anything. The format is
- * that of `writeRecords` (crdts/record.ts).
+ * A message that fits into one frame is too small to matter, and is not checked. A larger one is scanned before it is
+ * decoded, which counts its items without allocating them. The scan follows the format of `writeRecords`
+ * (crdts/record.ts).
  */
 import { Reader, refuseUnless } from '../../crdts/bytes.ts';
 import { FRAME_BYTES_MAX } from '../protocol/messages.ts';

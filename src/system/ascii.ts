@@ -1,7 +1,8 @@
 /**
  * Decodes key and certificate files in the encodings that editors produce: PowerShell's `>` writes UTF-16, and Notepad
- * adds a byte-order mark. The significant content is ASCII, which in UTF-16 only gains a zero byte per character.
- * Comments may be in any code page.
+ * adds a byte-order mark. Keys and certificates are ASCII, to which UTF-16 adds just a zero byte per character. So it
+ * is enough to remove the mark and all zero bytes. Other bytes are read as Latin-1, so comments in any code page cause
+ * no error.
  */
 export const asciiOf = (bytes: Uint8Array): string => Buffer.from(bytes).toString('latin1').replace(MARK_OR_ZERO, '');
 

@@ -3,8 +3,11 @@ import { hash } from 'node:crypto';
 const digest = new Uint8Array(16);
 
 /**
- * Returns the first half of the SHA-256 digest, for `ReplicaOptions.hash`. The result is valid until the next call. It
- * goes through a string into a reused array, because allocating a buffer costs twice as much as the hash.
+ * Returns the first half of the SHA-256 digest, for `ReplicaOptions.hash`. Every call returns the same array, so the
+ * result is valid only until the next call.
+ *
+ * Allocating a buffer for the digest would cost twice as much as computing it. So this function asks Node for the
+ * digest as a string, and copies that into the array.
  */
 export function sha256(bytes: Uint8Array): Uint8Array {
   const text = hash('sha256', bytes, 'binary');

@@ -1,4 +1,7 @@
-/** Turns connection errors into readable reasons. The platforms' own messages use the terms of their libraries. */
+/**
+ * Turns connection errors into reasons that a user can understand. The original messages use the jargon of each
+ * platform's network library.
+ */
 
 const NO_TLS = 'the server does not use HTTPS';
 

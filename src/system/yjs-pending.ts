@@ -1,7 +1,8 @@
 /**
- * Yjs 13 holds back an update that refers to missing ones, and retries when it notices that they have arrived. If the
- * updates of two clients arrive in certain orders, it fails to notice, and the document stays incomplete although it
- * has every update. A document log is unordered, so its readers retry.
+ * A workaround for a bug in Yjs 13. Yjs holds back an update that refers to missing ones, and retries it when it
+ * notices that they have arrived. If the updates of two clients arrive in certain orders, Yjs fails to notice, and the
+ * document stays incomplete although it has every update. hearsay stores a document's updates in no particular order,
+ * so code that loads them must trigger the retry itself.
  */
 import type * as Y from 'yjs';
 
