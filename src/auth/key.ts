@@ -1,9 +1,10 @@
 /**
- * The cluster key: 32 random bytes that only the members of a cluster hold. A peer that proves it is a member.
+ * The cluster key: 32 random bytes that only the members of a cluster hold. Any peer that proves that it has the key is
+ * accepted as a member.
  *
- * Its text form is `hk1_` followed by 43 base64url characters. Only `text()` reveals it; logs, `JSON.stringify` and
- * error messages do not. Other code uses only derived keys. Each comes from HKDF (RFC 5869) with its own label, so none
- * reveals anything about another:
+ * The key's text form is `hk1_` followed by 43 base64url characters. Only `text()` reveals it; logs, `JSON.stringify`
+ * and error messages do not. Other code uses only keys derived from it. Each comes from HKDF (RFC 5869) with its own
+ * label, so none reveals anything about another. The labels, and what they yield:
  *
  *     hearsay seal 1         the pre-shared key of the handshake (transport/seal.ts)
  *     hearsay discovery 1    8 bytes that identify the cluster in announcements; not secret

@@ -1,15 +1,18 @@
 /**
  * Tokens authenticate leaves, which do not hold the cluster key, and remote clients of the HTTP API. A token grants
- * read or write access under some prefixes. It can expire and can be revoked by its id. An `admin` token also allows
- * store-wide and cluster operations over HTTP; for a leaf, it acts as a write token.
+ * read or write access under some key prefixes. It can expire and can be revoked by its id. An `admin` token also
+ * allows store-wide and cluster operations over HTTP; for a leaf, it acts as a write token.
+ *
+ * A token consists of its *claims*, which say what it grants, and a *secret*:
  *
  *     text    `ht1_` + base64url(claims ‖ secret)
- *     claims  version 1 · id, 8 bytes · 0 read, 1 write, 2 admin · expiry in s, 0 for never · count · prefixes in order
- *     secret  HMAC-SHA256(token key of the cluster, claims)
+ *     claims  version (1) · id (8 bytes) · mode (0 read, 1 write, 2 admin) · expiry (in s, 0 for never) ·
+ *             number of prefixes · the sorted prefixes
+ *     secret  HMAC-SHA256(token key, claims); the token key is derived from the cluster key (key.ts)
  *
  * A member can derive any token's secret from its claims, so verifying a token needs no stored state except
- * revocations. Changing a claim invalidates the secret. The claims are public: a leaf sends them before it proves the
- * token.
+ * revocations. Changing a claim invalidates the secret. The claims are public: a leaf sends them before it proves that
+ * it knows the secret.
  *
  * This file has what a token's holder needs, and also runs in web pages. Members create and verify tokens in issuer.ts.
  *

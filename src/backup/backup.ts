@@ -5,13 +5,14 @@
  * blocks no writer. It reads in small steps as the consumer pulls them. Memory use does not grow with the store, and
  * the event loop is not blocked.
  *
- *     full          every record
- *     incremental   the records with an event that the previous backup's clock lacks, and `alive`: the dots of that
- *                   clock that the store still holds, so that a restore also applies the deletes made since
+ * A *full* backup has every record. An *incremental* backup has the records with an event that the previous backup's
+ * clock lacks. It also has a list called `alive`: the dots of that clock that the store still holds. A restore removes
+ * the clock's other dots, and so applies the deletes made since.
  *
- * The cost of an incremental backup is proportional to the changes, with two exceptions. `alive` scans the dot index.
- * And if any record has its own causal context, all records are scanned for those that do. Causal contexts have no
- * index, and a record restored without its context could bring back removed values.
+ * The cost of an incremental backup is proportional to the changes, with two exceptions. Building `alive` scans the
+ * whole dot index. And the backup must include every record that has its own causal context, because restoring it
+ * without that context could bring back removed values. Such records have no index, so if there are any, all records
+ * are scanned.
  */
 import { hex } from '../protocol/terms.ts';
 import { randomBytes } from 'node:crypto';

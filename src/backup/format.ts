@@ -1,6 +1,6 @@
 /**
- * The backup file format. A backup holds the state of a store at one instant, in pieces that can be streamed.
- * docs/guides/BACKUP.md describes it for users.
+ * The backup file format. A backup holds the state of a store at one instant, in *pieces* that can be streamed.
+ * docs/guides/BACKUP.md describes it for users. A file has four types of piece between two fixed lines:
  *
  *     "hearsay backup 1\n"
  *     header   { id, cluster, node, name, role, interests, createdMs, clock, floors, since, removals? }
@@ -10,7 +10,8 @@
  *     "end\n"
  *
  * Each piece is `type, length, payload, checksum`. The checksum covers the piece *and the previous checksum*, so the
- * reader detects a changed, missing, duplicated or foreign piece where it occurs. A truncated file lacks its end.
+ * reader detects a piece that is changed, missing, duplicated or from another backup, at the place where it occurs. A
+ * truncated file is detected by its missing end.
  *
  * The checksums detect accidents, not tampering. An attacker who can change the file can recompute them.
  */

@@ -1,15 +1,16 @@
 /**
  * Creates a new data directory from a full backup and the incremental backups that follow it.
  *
- * The store is built in a temporary directory beside the target and renamed as the last step, so a killed restore
- * leaves no partial store that opens. Pieces are read, verified and committed one at a time, so memory use does not
- * grow with the backup.
+ * The store is built in a temporary directory beside the target and renamed as the last step, so a killed restore never
+ * leaves a partial store that can be opened. The pieces of a backup (format.ts) are read, verified and committed one at
+ * a time, so memory use does not grow with the backup.
  *
  * ⚑ restored-self: the restored node belongs to the same cluster but has a new id, because the original may still be
- * running and two nodes with one id would conflict. With `keepId`, it replaces the original, whose machine is gone. In
- * both cases its next write uses a new actor, so no dot is reused. A member also starts as *returning*
- * (src/replica/joining.ts). The cluster may have dropped tombstones since the backup, so the member pulls from its
- * peers before it sends anything.
+ * running and two nodes with one id would conflict. The option `keepId` keeps the old id, to replace a node whose
+ * machine is gone. In both cases the node's next write uses a new actor, so no dot is reused.
+ *
+ * A backup may hold values that the cluster has deleted since, and whose tombstones are already dropped. A restored
+ * member therefore starts as *returning* (src/replica/joining.ts): it pulls from its peers before it sends anything.
  */
 import { messageOf } from '../storage/refusals.ts';
 import { syncDirectory } from '../storage/fsync.ts';

@@ -1,13 +1,12 @@
 /**
- * Makes a salvaged store consistent again after its readable entries have been copied to a new file, and reports what
- * was lost.
+ * The last step of salvaging a corrupt store, after its readable entries have been copied to a new file. It makes the
+ * copy consistent again and reports what was lost.
  *
- *     the dot index lists an event that no record holds     the record is reported as lost
- *     the record that holds it cannot be decoded            the record is reported as lost
- *     indexes, clock, fingerprint                           are rebuilt from the remaining records
+ * A record is reported as lost if the dot index lists an event for it, but the record lacks that event or cannot be
+ * decoded. The indexes, the clock and the fingerprint are rebuilt from the remaining records.
  *
  * The clock then contains only the dots that the store holds, so other members resend everything that was lost. The
- * consistency guard recovers in the same way (src/repair/guard.ts).
+ * consistency guard of a running node recovers in the same way (src/repair/guard.ts).
  */
 import { Engine, isCorruptionError, PATHS_END } from '../../crdts/engine.ts';
 import { type Path, SYSTEM } from '../../crdts/path.ts';

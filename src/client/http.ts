@@ -1,6 +1,7 @@
 /**
  * The client's HTTP layer: URLs, the token, idle timeouts, response size limits and error mapping. It uses the global
- * `fetch` or a compatible function. The CLI passes its own, and another one to reach a store in its own process.
+ * `fetch` unless it is given a compatible function. The CLI has two such functions: one for a running node, and one for
+ * a store that is open in the CLI's own process.
  *
  * Invariants: every request ends in a response or an error. Response buffering is bounded. The token is sent only to
  * the configured node, and redirects are never followed.

@@ -2,15 +2,16 @@
  * Long waits: for a quorum, for a session, or for a node to leave.
  *
  * A response must not take too long to start. `fetch` in Node and Bun gives up after 300 s, and proxies after about a
- * minute. The client would then report `Unreachable` for a write that succeeded, and a retried addition would count
- * twice. A wait longer than `waitMaxMs` is therefore split into several requests:
+ * minute. The client would then report `Unreachable` for a write that succeeded, and a caller that retried a counter
+ * addition would add twice. A wait longer than the option `waitMaxMs` is therefore split into several requests. They
+ * share an idempotency key, so the write is applied only once:
  *
  *     PUT …?w=all&timeoutMs=240000   idempotency-key: K   ──▶ QuorumNotReached, after 240 s
  *     PUT …?w=all&timeoutMs=240000   idempotency-key: K   ──▶ writes nothing; waits for the first write's quorum
  *     …                                                   ──▶ the first write's receipt, or the last error after `timeoutMs`
  *
- * This works with every `/v1` node. The idempotency key is the caller's or a generated one. Nodes remember keys for 10
- * minutes, which is the longest timeout of a write.
+ * This works with every `/v1` node. If the caller gives no idempotency key, one is generated. Nodes remember these keys
+ * for 10 minutes, which is the longest timeout of a write.
  */
 import { ClientError, type Sender, type SendOptions } from './http.ts';
 

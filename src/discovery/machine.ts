@@ -2,8 +2,9 @@
  * Detects that this machine has woken from sleep or changed its addresses. Connections may then be dead, and other
  * peers may have become reachable. There is no notification for either event, so this file polls.
  *
- * A poll that is far too late by the wall clock indicates sleep, during which monotonic clocks and timers may stop.
- * Setting the wall clock forward looks the same and only causes an unnecessary search for peers.
+ * Timers and monotonic clocks may stop during sleep, but the wall clock does not. So if far more wall-clock time has
+ * passed between two polls than was scheduled, the machine has slept. Setting the wall clock forward looks the same,
+ * which is acceptable because it only causes an unnecessary search for peers.
  */
 import { networkInterfaces } from 'node:os';
 import { idleTimers, type Timers } from '../system/timers.ts';

@@ -1,17 +1,18 @@
 /**
  * LAN discovery by multicast DNS. It opens one socket per IPv4 address, because a packet leaves through only one
- * interface. If the machine has only loopback, it uses that, so that nodes on one machine find each other.
+ * interface. If the machine has no address except loopback, it uses that, so that nodes on one machine find each other.
  *
  * Interfaces come and go without notification (Wi-Fi, a cable, a VPN), so they are polled every `POLL_MS`. After a
- * change, all sockets are reopened to announce the current addresses and to query again. No goodbye is sent then,
- * because other nodes would conclude that this one is gone.
+ * change, all sockets are reopened to announce the current addresses and to query again. The old sockets close without
+ * sending a *goodbye* (the packet that withdraws an announcement), because other nodes would conclude that this one is
+ * gone.
  *
- * A node announces itself when it starts. It also queries after 1, 3, 9 … seconds and then every minute, because
- * packets get lost and some networks pass responses but not announcements.
+ * A node announces itself when it starts. It also queries for other nodes after 1, 3, 9 … seconds and then every
+ * minute, because packets get lost and some networks pass responses but not announcements.
  *
- * IPv6 multicast is not supported, so IPv6-only networks need `--join`. It would need a socket per interface *and*
- * zone, and would mostly find link-local addresses, which a URL cannot express (addresses.ts). IPv6 addresses announced
- * over IPv4 are used.
+ * IPv6 multicast is not supported, so IPv6-only networks need `--join`. Supporting it would take a socket per interface
+ * *and* zone, and would mostly find link-local addresses, which a URL cannot express (addresses.ts). IPv6 addresses are
+ * still used if an announcement sent over IPv4 lists them.
  */
 import { networkInterfaces } from 'node:os';
 import { HearsayError } from '../../crdts/error.ts';

@@ -2,15 +2,17 @@
  * One multicast DNS socket on one local address. It announces through `bonjour-service` and receives through that
  * package's socket (`multicast-dns`).
  *
- * The browser of bonjour-service is not used. It keeps every node ever announced, ignores address changes, and does not
- * report repeated announcements. dns-sd.ts parses the packets instead. That needs access to the package's private
- * socket, so its version is pinned.
+ * The package's own API for finding services (its "browser") is not used, because it keeps every node ever announced,
+ * ignores address changes, and does not report repeated announcements. dns-sd.ts parses the packets instead. That needs
+ * access to the package's private socket, so the package's version is pinned.
  *
  * Other pitfalls:
  * - The socket's `error` event (port 5353 in use, no permission) has no listener by default and would crash the
  *   process.
- * - With `interface` alone, the socket binds to that address, and Linux then delivers no multicast to it.
- * - A name conflict is printed to the console. Names here contain the node id, so probing is turned off.
+ * - Given the option `interface` without `bind`, the socket binds to the interface's address, and Linux then delivers
+ *   no multicast to it.
+ * - The package probes for name conflicts and prints them to the console. Probing is turned off, which is safe because
+ *   names here contain the node id.
  */
 import BonjourService from 'bonjour-service';
 import type { Announcement } from './contract.ts';

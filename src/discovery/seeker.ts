@@ -1,13 +1,13 @@
 /**
- * Repeatedly searches for missing peers through mechanisms that need a query: hyperswarm's DHT and LAN discovery. The
- * mesh dials known addresses with its own backoff.
+ * Repeatedly searches for missing peers by querying LAN discovery and hyperswarm's distributed hash table (DHT).
+ * Redialling known addresses is separate: src/node/mesh.ts does that, with its own backoff.
  *
  * One search is not enough. If two nodes start or come back together, each may search before the other has announced
  * itself. They then stay unaware of each other until one searches again.
  *
  *     a peer is missing:        search after 1 s, 2 s, 4 s … up to `PAUSE_MAX_MS`; jitter cuts each delay by up to half
- *     another goes missing:     restart the backoff; if none was missing before, search within `PAUSE_IDLE_MS`
- *     no peer is missing:       do not search
+ *     no peer is missing:       do not search, but check again within `PAUSE_IDLE_MS`
+ *     one more goes missing:    search at the next check and restart the backoff
  *     the network has changed:  search now (`again`) and restart the backoff, at most once per `PAUSE_NEWS_MS`
  */
 import { processTimers, type Timers } from '../system/timers.ts';

@@ -6,9 +6,12 @@
  *     hearsay-session: 3q2-7w…            (or: new)
  *     idempotency-key: order-17
  *
- * In a session, the response carries the header with the token for the next request, to this node or another.
- * ⚑ error-session: an error response also carries the header if the node had caught up with the session. A write that
- * too few members acknowledged is not rolled back.
+ * If a request has the `hearsay-session` header, so does its response. The client sends that value, the session token,
+ * with its next request, to this node or another.
+ *
+ * ⚑ error-session: an error response also carries the token, provided that the node had caught up with the session.
+ * This matters because a write that fails to reach its quorum is not rolled back, and the session's next read must see
+ * it.
  */
 import { createHash } from 'node:crypto';
 import type { ApiPlaces, ApiSession, Level, Waiting } from './api-store.ts';

@@ -5,12 +5,12 @@
  *     event: change
  *     data: {"key":"greeting","type":"register","isPresent":true,"value":"hello"}
  *
- * *Ids* can be kilobytes long, so an event omits its id if another follows immediately. A reader that resumes from the
- * last id receives the few events after it again.
+ * *Ids.* A reader resumes a stream by sending the last id that it received. Ids can be kilobytes long, so an event
+ * omits its id if another event follows immediately. A reader that resumes may therefore receive a few events again.
  *
- * *Backpressure.* The next event is requested only after the previous one is written, so the backlog stays in the
- * source, which bounds it. Frames that readers have not consumed share one memory limit (frames.ts). A reader that
- * consumes nothing for `STALL_MS` is disconnected and can resume.
+ * *Backpressure.* The next event is requested only after the previous one is written, so any backlog stays in the
+ * source of the events, which limits its size. Events that are serialised but not yet read share one memory limit
+ * (frames.ts). A reader that consumes nothing for `STALL_MS` is disconnected and can resume.
  */
 import type { ServerResponse } from 'node:http';
 import { Frames } from './frames.ts';

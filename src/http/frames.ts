@@ -1,11 +1,11 @@
 /**
- * Serialises events, and limits the memory held for slow readers.
+ * Serialises the events of a stream into buffers, called *frames*, and limits the memory that slow readers hold.
  *
- * A change is the same for all watchers, so it is serialised once and all sockets send from one buffer. A 1 MiB value
+ * A change is the same for all watchers, so it is serialised once and all sockets send from one frame. A 1 MiB value
  * with a thousand watchers costs 1 MiB, not a gigabyte.
  *
- * Each slow reader can still hold a different frame, so the total is limited. Above the limit, the reader that has
- * waited longest is disconnected. It resumes when it reconnects.
+ * Slow readers may each be stuck on a different frame, so the total size of unsent frames is limited. Above the limit,
+ * the reader that has waited longest is disconnected. It can reconnect and resume where it stopped.
  */
 import { POSITION, type ServerEvent } from './route.ts';
 

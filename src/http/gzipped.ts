@@ -1,9 +1,9 @@
 /**
- * Compresses the web app's files for browsers that accept gzip. Hearsay's own build shrinks to a third, which matters
- * on a phone.
+ * Compresses the web app's files for browsers that accept gzip. Hearsay's browser build shrinks to a third, which
+ * matters on a phone.
  *
  * Each file is compressed on its first request and cached until it changes or is evicted. Files are compressed one at a
- * time, so any number of clients use one thread and the memory for one file.
+ * time, so compression needs only one thread and the memory for one file, however many clients there are.
  *
  * Range requests, large files and incompressible types are served uncompressed.
  */

@@ -1,6 +1,7 @@
 /**
- * Exposes lists and documents by name. Both are stored as maps, so responses that give the stored type say `map`. A
- * request can use `type=list` or `type=document`, and a map that holds either is returned with `kinds`.
+ * Lets the HTTP API treat lists and documents as types, although both are stored as maps. A request can use `type=list`
+ * or `type=document`. A response that gives the stored type says `map`, and adds the field `kinds` if that map holds a
+ * list or a document.
  */
 import { HearsayError } from '../../crdts/error.ts';
 import type { Place } from '../../crdts/handles.ts';

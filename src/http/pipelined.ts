@@ -4,8 +4,9 @@
  * Requests behave as if each had waited for the previous response. A read starts after all earlier writes, and a write
  * starts after all earlier requests (RFC 9112, 9.3.2).
  *
- * Node gives a queued response no socket until its turn, and does not notify it when the client disconnects. Code that
- * waits for its `close` event would hang and keep its slot, so this file emits that event.
+ * Node gives a queued response no socket until its turn, so that response gets no `close` event if the client
+ * disconnects. A request that waits for the event would hang, and would count against the limit on concurrent requests
+ * (slots.ts) for ever. This file therefore emits the event itself.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';

@@ -1,8 +1,9 @@
 /**
  * Sends replies over HTTP connections.
  *
- * Invariants: bytes that clients have not read are counted in `Slots.unreadBytes`, unless they stay in memory anyway. A
- * response that fails midway closes the connection, so it never looks complete.
+ * Invariants: a response that a client has not read yet takes memory, so its bytes count towards a limit
+ * (`Slots.unreadBytes`). Shared buffers are exempt, because they stay in memory anyway. A response that fails midway
+ * closes the connection, so it never looks complete.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { ended, streamBytes, streamEvents } from './events.ts';

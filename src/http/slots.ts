@@ -1,6 +1,7 @@
 /**
- * Limits concurrent requests, streams and unread response bytes. Each token gets a share, so that one client cannot use
- * all capacity. Local clients without a token are subject only to the overall limits.
+ * Limits concurrent requests, streams and unread response bytes. A request or stream holds a *slot* while it runs. One
+ * token may take only a share of the slots, so that one client cannot use all capacity. Local clients without a token
+ * are subject only to the overall limits.
  */
 import type { Caller } from './route.ts';
 import { HearsayError } from '../../crdts/error.ts';

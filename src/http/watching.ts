@@ -1,12 +1,12 @@
 /**
- * Converts a change feed to events: one per changed path, with its latest state.
+ * Converts the store's change feed to the events of a watch: one per changed path, with its latest state.
  *
- * If `since` is `start` or too old to resume from, all existing data is sent between the events `listing-begins` and
- * `listing-ends`. Anything missing from that listing has been removed.
+ * *Resuming.* An event's id is a clock. A reader that passes it as the parameter `since` or the header Last-Event-ID
+ * receives what it has not seen, even after the node restarts. Events carry states, not deltas, so a duplicate is
+ * harmless. The store's feed is bounded: for a slow reader, it keeps only the latest state of each path.
  *
- * *Resuming.* An event's id is a clock. Passed as `since` or Last-Event-ID, it resumes with what the reader has not
- * seen, even after the node restarts. Events carry states, not deltas, so a duplicate is harmless. The store's feed is
- * bounded: for a slow reader, it keeps only the latest state of each path.
+ * If `since` is the word `start`, or a clock too old to resume from, all existing data is sent between the events
+ * `listing-begins` and `listing-ends`. Anything missing from that listing has been removed.
  */
 import { HearsayError } from '../../crdts/error.ts';
 import type { ApiChange, ApiMark, ApiStore, ApiWatchItem, WatchOptions } from './api-store.ts';

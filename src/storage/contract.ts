@@ -2,12 +2,13 @@
  * The storage interface of a replica: an ordered store that collects writes and commits them as atomic, durable
  * batches.
  *
- * `get` and `range` see a `put` or `delete` immediately, while it is still pending. `commit()` closes the current
+ * `get` and `range` see a `put` or `delete` immediately, even before it is durable. `commit()` closes the current
  * batch. Its promise resolves when that batch and all earlier ones are durable. Batches become durable in commit order.
  *
- * A failed commit rejects with `StorageFailed`, or with `StorageFull` if there is no space, and so does every later
- * commit. All pending writes are dropped, so reads show the durable state. Writes throw the same error until the
- * storage is reopened. A store that continued after a lost write would advertise events that it does not have.
+ * A failed commit rejects with `StorageFailed`, or with `StorageFull` if there is no space. All writes that are not
+ * durable are dropped, so reads show the durable state. Every later write and commit fails with the same error until
+ * the storage is reopened, because a store that continued after a lost write would tell its peers of events that it
+ * does not have.
  */
 import type { HearsayError } from '../../crdts/error.ts';
 import type { OrderedStore } from '../../crdts/store.ts';

@@ -1,6 +1,9 @@
 import type { Span } from './spans.ts';
 
-/** The span of a batch. The commit is a child span. The span ends when the commit and all added waits have finished. */
+/**
+ * The tracing span of a batch of writes. The batch's commit is a child span, and so is each wait added with `alsoFor`.
+ * The span ends when all of these have finished.
+ */
 export class BatchSpan {
   readonly span: Span;
   #commit: Span | undefined;

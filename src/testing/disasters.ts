@@ -1,9 +1,10 @@
 /**
  * Faults of simulated nodes: crashes, lost disks, restored backups, bit rot and cloned directories.
  *
- * Some of these faults weaken the guarantees, and the checks ask here which ones have happened. For example, the
- * consistency guard may raise alarms after a disk rollback. The oracle is told which events only the affected disk had,
- * so that it does not expect them at the end.
+ * Some of these faults weaken the guarantees, so this file records which ones have happened, and the simulator's checks
+ * allow for them. For example, after a disk is rolled back, alarms from the consistency guard (src/repair/guard.ts) are
+ * not a failure. The oracle (oracle.ts) is told which events existed only on the affected disk, so that it does not
+ * expect them at the end.
  */
 import { Clock } from '../../crdts/clock.ts';
 import { clockOn } from './disk-clocks.ts';

@@ -1,4 +1,7 @@
-/** Simulated documents. A change is a number, and a chunk is a list of changes. */
+/**
+ * A stand-in for Yjs and Automerge documents in simulations. Each change to a document is just a number, and each
+ * stored chunk of the document is a list of such numbers.
+ */
 import { Reader, Writer } from '../../crdts/bytes.ts';
 import { Handles, type Host } from '../../crdts/handles.ts';
 import type { Positions } from '../../crdts/positions.ts';

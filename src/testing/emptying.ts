@@ -1,7 +1,7 @@
 /**
- * Checks removals in slices (replica/removals.ts). A replica writes the slices on its own over several turns, while
- * other writes go to the same records. A removal may delete only the dots that existed when it began, and all of those
- * must be gone when it reports completion.
+ * Checks large removals, which delete everything under a prefix (replica/removals.ts). A replica carries out such a
+ * removal in the background, a slice of records at a time, while other writes go to the same records. The removal may
+ * delete only the dots that existed when it began, and all of those must be gone when it reports completion.
  */
 import type { RemovalId } from '../protocol/terms.ts';
 import { endOfPrefix, type Path } from '../../crdts/path.ts';

@@ -1,5 +1,6 @@
 /**
- * A violation that a simulation found. The shrinker accepts a smaller schedule only if it fails with the same `code`.
+ * A violation that a simulation found. When shrink.ts shortens a failing schedule, a shorter one is accepted only if it
+ * fails with the same `code`.
  */
 export class SimulationFailure extends Error {
   override readonly name = 'SimulationFailure';

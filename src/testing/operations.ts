@@ -1,7 +1,9 @@
 /**
- * The operations that a schedule's writes perform, as data, for every CRDT type, and their translation into edits.
+ * The write operations that a schedule (schedule.ts) can contain, for every CRDT type. They are plain data, and this
+ * file translates them into edits.
  *
- * A place is a key or a field in nested maps: "x", "x/tags", "x/address/street". Any place can hold any type.
+ * Each operation names a *place*, which is a key or a field in nested maps: "x", "x/tags", "x/address/street". Any
+ * place can hold any type.
  */
 import type { Edit } from '../../crdts/engine.ts';
 import { type Host, Place, removalsUnder } from '../../crdts/handles.ts';

@@ -1,18 +1,20 @@
 /**
- * The oracle computes the expected state from the events alone.
+ * The oracle computes the state that the simulated replicas should reach, from the events alone.
  *
- * Its only input is the writes to the simulated disks. A dot that appears on any disk for the first time is an event of
- * the replica that owns that disk. The previous row shows which dots the event replaced, that is, what its author had
- * seen. This determines the result of any set of events without clocks, joins or messages: a dot is live unless an
- * event in the set replaced it. The replicas must reach that result, however they synced.
+ * Its only input is the writes to the simulated disks. When a dot appears on a disk and has been on no disk before, it
+ * is a new event of that disk's replica. Comparing the record before and after the write shows which dots the event
+ * replaced, that is, what its author had seen. This determines the result of any set of events without clocks, joins or
+ * messages: a dot's value is *live* unless an event in the set replaced it. The replicas must reach that result,
+ * however they synced.
  *
- * A counter's value is the sum of its additions, minus those that a surviving reset had seen. A reset has seen exactly
- * the chains that were in its author's record.
+ * A counter's value is the sum of its additions, minus those that a reset in the set had seen. A counter stores each
+ * actor's additions as a running total, called a *chain*. A reset has seen exactly the chains that were in its author's
+ * record, as they stood then.
  *
  * The oracle tolerates only unavoidable losses. An event that was not durable when its node crashed must vanish without
- * a trace. An event that a disk lost after it was durable (a restored backup, or a power failure under `relaxed`) may
- * vanish, but only if no other replica had it at that moment. The removals of such a lost event may outlive it, because
- * a later event that replaced it carries their effect.
+ * a trace. A disk can also lose a durable event, through a restored backup or a power failure with `relaxed`
+ * durability. That event may vanish, but only if no other replica had it at that moment. The values that it replaced
+ * may stay removed even so, because a later event that replaced the lost one also carries its effect.
  */
 import { Reader } from '../../crdts/bytes.ts';
 import { dotCountOf, type Clock } from '../../crdts/clock.ts';

@@ -1,8 +1,8 @@
 /**
- * Runs the simulated processes as src/node/node.ts runs a real one. It creates a replica from its disk, passes it the
- * time, and carries out its effects after every call.
+ * Runs the simulated processes as src/node/node.ts runs a real one. For each process, this file creates a replica from
+ * the node's disk, passes it the time, and carries out the effects that each call to the replica returns:
  *
- *     call ─▶ effects, in order ─▶ if it wrote, close the batch (now or later) ─▶ durable (later still) ─▶ effects
+ *     call ─▶ effects, in order ─▶ if it wrote, close the batch (now or later) ─▶ durable (later still) ─▶ more effects
  *
  * A process is up, down or paused. Time advances only when the caller sets `nowMs`.
  */

@@ -1,7 +1,8 @@
 /**
- * Profiles of random clusters. Each one makes some rare interleaving likely. Uniformly random schedules need up to a
- * million runs to exercise some rules of docs/internals/RULES.md. With a tiny key space, slow links and few kinds of
- * steps, they need only thousands.
+ * Profiles for random schedules (schedule.ts). A profile sets the shape of the cluster and the probability of each kind
+ * of step, so that some rare order of events becomes likely. Uniformly random schedules need up to a million runs to
+ * exercise some rules of docs/internals/RULES.md. With very few keys, slow links and few kinds of steps, they need only
+ * thousands.
  *
  * random-schedule.ts generates a schedule from a profile.
  */

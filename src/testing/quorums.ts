@@ -1,10 +1,13 @@
 /**
- * Checks the quorum guarantees (docs/reference/CONSISTENCY.md) from outside. An acknowledged write must be durable on
- * every node that the acknowledgement names. A later read must see it if R + W > N and the membership has not changed.
+ * Checks the quorum guarantees (docs/reference/CONSISTENCY.md) by inspecting the simulated disks. An acknowledged write
+ * must be durable on every node that the acknowledgement names. A later read must see the write if the read and write
+ * quorums overlap (R + W > N) and the membership has not changed.
  *
- * A read sees an event if no dot that the event replaced is live at the reader. Unless the event is a delete, the
- * reader's coverage of the record must also contain it, or a responding node must have a later event that replaced it
- * (which may have been pruned).
+ * A read counts as having seen a write if both of these hold:
+ * - The reading node has none of the values that the write replaced.
+ * - The write's dot is in the reading node's clock or in the record's causal context. This is not required for a
+ *   delete. Nor is it required if a node that answered the read has a later event that replaced the write, because that
+ *   event may be a delete whose tombstone is already dropped.
  */
 import type { Outcome, PathRange, RequestId } from '../protocol/terms.ts';
 import type { Dot } from '../../crdts/dot.ts';

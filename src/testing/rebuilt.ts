@@ -1,7 +1,7 @@
 /**
- * Rebuilds a saved disk from a full and an incremental backup of it. The simulator restores disks this way, so that the
- * oracle and the invariants also test the backup code. In other respects the result is a cold copy: the node keeps its
- * id and does not know that it was restored.
+ * Passes a saved copy of a simulated disk through the real backup code: it makes a full and an incremental backup, and
+ * restores them. The simulator restores disks this way so that its checks also test that code. Unlike after a real
+ * restore, the node keeps its id and does not know that it was restored, as if its files had been copied back.
  */
 import { MemoryStore } from '../../crdts/memory.ts';
 import type { OrderedStore } from '../../crdts/store.ts';

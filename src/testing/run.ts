@@ -1,9 +1,9 @@
 /**
- * Runs one schedule: builds the cluster, executes the steps, ends all faults, and checks the invariants
+ * Runs one schedule (schedule.ts): builds the cluster, executes the steps, ends all faults, and checks the invariants
  * (docs/internals/TESTING.md).
  *
- * Every step is valid in any context, so that the shrinker can remove any other step. Node numbers are taken modulo the
- * number of nodes, and a step that cannot be executed does nothing.
+ * shrink.ts shortens a failing schedule by removing steps, so every step must be valid whatever came before it. Node
+ * numbers are therefore taken modulo the number of nodes, and a step that cannot be executed does nothing.
  */
 import { isCorruptionError } from '../../crdts/engine.ts';
 import { unreachable } from '../protocol/unreachable.ts';

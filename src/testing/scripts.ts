@@ -1,9 +1,11 @@
 /**
- * Scripted schedules. Each one forces an interleaving that random schedules rarely find and that a rule in
- * docs/internals/RULES.md exists for. test/testing/mutants.test.ts checks that the script fails without the rule.
+ * Hand-written schedules (schedule.ts). Some rules in docs/internals/RULES.md matter only when messages arrive in an
+ * order that random schedules rarely produce. Each script forces one such order, and test/testing/mutants.test.ts
+ * checks that the script fails if its rule is removed.
  *
- * Most use the same technique: hold a direction, then use `deliver … until` to let a peer's clock through but not its
- * records. The receiver then knows of events that it does not have.
+ * Most use the same technique. The step `hold` stops all messages from one node to another. The step `deliver … until`
+ * then lets the sender's clock through, but not the records that follow it. The receiver now knows of events that it
+ * does not have.
  */
 import type { Pace } from '../protocol/terms.ts';
 import type { Operation } from './operations.ts';

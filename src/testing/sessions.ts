@@ -1,8 +1,10 @@
 /**
- * Checks the session guarantees (docs/reference/CONSISTENCY.md) from outside. Once a replica accepts a session token,
- * nothing readable there may be older than what the session could read on its previous replica.
+ * Checks the session guarantees (docs/reference/CONSISTENCY.md) by inspecting the simulated disks. A session moves from
+ * one replica to another by presenting a token. Once the new replica accepts the token, none of its records may be
+ * older than what the session could read on the previous replica.
  *
- * A record is older if it has a value that the previous replica had replaced, or lacks a value that nothing replaced.
+ * A record counts as older if it has a value that the previous replica had already replaced, or if it lacks a value
+ * that the previous replica had and that no event has replaced.
  */
 import type { Outcome, RequestId } from '../protocol/terms.ts';
 import { Engine, PATHS_END } from '../../crdts/engine.ts';

@@ -1,9 +1,10 @@
 /**
- * Runs many schedules: the saved ones, then random ones from consecutive seeds. Reports the shrunk failures and a
- * histogram of the faults injected and the branches reached.
+ * Runs many schedules (schedule.ts): the saved ones, then random ones from consecutive seeds. The report has each
+ * failing schedule, shortened by shrink.ts. It also counts how often each fault was injected and each branch of the
+ * replica code was reached.
  *
- * The histogram checks the tests themselves: if no schedule reaches the branch of a rule in docs/internals/RULES.md,
- * that rule is untested. A full run fails if any row is zero (`missingFrom`).
+ * The counts show whether the tests themselves are adequate. If no schedule reaches the branch that implements a rule
+ * in docs/internals/RULES.md, that rule is untested. A full run therefore fails if any count is zero (`missingFrom`).
  */
 import type { SimulationFailure } from './failure.ts';
 import type { ProfileName } from './profiles.ts';

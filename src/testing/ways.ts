@@ -1,9 +1,9 @@
 /**
- * Faults between pairs of simulated nodes, independent of the connection that a message uses.
+ * Injects faults into the traffic from one simulated node to another, whichever connection carries it.
  *
- * A *way* is the direction from one node to another. While it is *held*, its messages wait, including those on new
- * connections. A message on it can be lost, duplicated or changed (tampering.ts), either in flight or when it is sent.
- * This file also assigns each connection its latency.
+ * A *way* is all traffic from one node to another, in that direction only. While a way is *held*, its messages wait,
+ * including those on new connections. A message can also be lost, duplicated or changed (tampering.ts), either in
+ * flight or when it is sent. This file also assigns each connection its latency.
  */
 import type { Connection, Direction, Network } from './network.ts';
 import { Random } from './random.ts';

@@ -1,6 +1,7 @@
 /**
- * Checks from outside that a node was marked down correctly. It compares the failure detector's decision
- * (src/cluster/detector.ts) with which nodes were really up and whose messages could get through.
+ * Checks that a node that was marked down deserved it. It compares the failure detector's decision
+ * (src/cluster/detector.ts) with what the simulator knows: which nodes were really up, and whose messages could get
+ * through.
  */
 import type { DetectorOptions } from '../cluster/detector.ts';
 import type { Disasters } from './disasters.ts';
@@ -26,8 +27,10 @@ export class Witnesses {
   }
 
   /**
-   * Checks that `judge` was right to mark node `id` down. ⚑ down-grounds: a responsive node is never marked down if the
-   * judge could hear it the whole time, or if another member could and too few could not. If enough other members
+   * Checks that `judge` was right to mark node `id` down.
+   *
+   * ⚑ down-grounds: a responsive node is never marked down if the judge could hear it the whole time. Nor is it if
+   * another member could hear it, and fewer than `confirmationsMin` other members could not. If enough other members
    * cannot hear it either, as in a partition, marking it down is correct.
    */
   checkDown(judge: SimulatedNode, id: string, reason: string): void {

@@ -1,6 +1,7 @@
 /**
- * Writes on simulated nodes, both through handles (as apps write) and by the replicas themselves. A replica's own
- * writes are checked as they happen: it may write only what was requested or what its maintenance needs.
+ * Performs and checks the writes on simulated nodes. Most go through handles, as an app's writes do. A replica also
+ * writes by itself, and each such write is checked as it happens. It must be part of a requested removal, or be
+ * maintenance: writing a system record or deleting an expired one.
  */
 import type { Dot } from '../../crdts/dot.ts';
 import { type Edit, Engine, isCorruptionError } from '../../crdts/engine.ts';

@@ -1,18 +1,19 @@
 /**
- * Connects peers behind NATs through `hyperswarm`, which finds nodes by a topic in a distributed hash table (DHT) and
- * punches holes. The package is an optional peer dependency and is loaded on demand.
+ * Connects peers behind NATs through `hyperswarm`. Nodes announce themselves under a shared *topic* in a distributed
+ * hash table (DHT), and connect by NAT hole punching. The package is an optional peer dependency and is loaded on
+ * demand. stream.ts turns its streams into connections.
  *
- * The topic is derived from a secret shared by the cluster, so outsiders cannot guess it. The DHT nodes that store the
- * topic do learn it and can connect. Every connection must therefore prove the cluster key, as on any port:
- * hyperswarm's encryption does not prove membership. stream.ts turns its streams into connections.
+ * The topic is derived from a secret shared by the cluster, so outsiders cannot guess it. However, the DHT nodes that
+ * store the topic learn it and can connect, and hyperswarm's encryption does not prove membership. Every peer must
+ * therefore prove that it holds the cluster key, as on any other transport.
  *
- * Hyperswarm chooses when to dial, keeps one connection per pair, and redials by itself. The mesh therefore receives
- * all its connections as incoming ones.
+ * Hyperswarm chooses when to dial, keeps one connection per pair of nodes, and redials by itself. The node's own
+ * dialling code (src/node/mesh.ts) therefore treats every hyperswarm connection as an incoming one.
  *
- * Pitfalls: a private network needs several bootstrap nodes, created with `{ firewalled: false, ephemeral: false }`.
- * With fewer than three, or without these options, connecting takes 15 s or never succeeds (measured: four nodes
- * connect two peers in 30 ms; one does not within 8 s). An outsider could exhaust hyperswarm's own peer limit, so
- * connections beyond `connectionsMax` are closed here.
+ * Pitfalls: a private DHT needs several bootstrap nodes, created with `{ firewalled: false, ephemeral: false }`. With
+ * fewer than three, or without these options, connecting takes 15 s or never succeeds. In a measurement, two peers
+ * connected in 30 ms with four bootstrap nodes, and not within 8 s with one. An outsider could exhaust hyperswarm's own
+ * peer limit, so connections beyond `connectionsMax` are closed here.
  */
 import { HearsayError } from '../../crdts/error.ts';
 import { derive } from '../auth/key.ts';

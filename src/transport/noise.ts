@@ -1,24 +1,27 @@
 /**
- * Noise_NNpsk0_25519_ChaChaPoly_SHA256. Two sides prove to each other that they share a 32-byte secret. They derive two
- * fresh keys that cannot be recovered from the secret alone.
+ * The Noise handshake Noise_NNpsk0_25519_ChaChaPoly_SHA256, and the encryption of the frames that follow it. Two sides
+ * prove to each other that they share a 32-byte secret. They derive two fresh keys that cannot be recovered from the
+ * secret alone. To *seal* data is to encrypt and authenticate it. In Noise's notation:
  *
- *     -> psk, e      the initiator mixes in the secret, sends its ephemeral X25519 key, and seals a payload
- *     <- e, ee       the responder sends its ephemeral key; both mix in the X25519 result; it seals a payload
+ *     -> psk, e      the initiator mixes the secret into its keys, then sends an ephemeral X25519 key and a sealed
+ *                    payload
+ *     <- e, ee       the responder sends its ephemeral key and a sealed payload; both mix in the X25519 result
  *     then           one key per direction; each frame is sealed with the next frame number
  *
- * The transcript and the prologue, which is agreed outside Noise, feed a running hash `h` that authenticates each
- * payload. Decryption fails unless both sides saw the same bytes in the same roles. The first message is authenticated
- * before any X25519 operation, so an attacker can only make the responder compute hashes. The ephemeral keys are
- * discarded, so a leaked secret does not expose recorded traffic (forward secrecy).
+ * Both sides keep a running hash of the handshake messages and of the *prologue*, which is data that they agreed on
+ * beforehand. The hash authenticates each payload, so decryption fails unless both sides saw the same bytes in the same
+ * roles. The first message is authenticated before any X25519 operation, so an attacker can make the responder compute
+ * nothing more costly than hashes. The ephemeral keys are discarded, so a leaked secret does not expose recorded
+ * traffic (forward secrecy).
  *
- * The nonce of frame n is a 32-bit flag followed by n in 64 bits, both little-endian. It is never sent, so a modified,
- * dropped, replayed or reordered frame fails to decrypt. The flag is 1 for the last frame in a direction and otherwise
- * 0 (the STREAM construction). This distinguishes a deliberate close from truncation. `FRAMES_MAX` keeps frame numbers
- * from running out.
+ * The nonce of frame n is a 32-bit flag followed by n in 64 bits, both little-endian. The nonce is never sent, because
+ * the receiver counts the frames itself. A modified, dropped, replayed or reordered frame therefore makes decryption
+ * fail. The flag is 1 for the last frame in a direction and otherwise 0 (the STREAM construction). This distinguishes a
+ * deliberate close from truncation. `FRAMES_MAX` keeps frame numbers from running out.
  *
  * ChaCha20-Poly1305 is used instead of AES-256-GCM. For 64 KiB, AES is 1.4 times as fast with hardware support (19 vs
  * 27 µs) but 4 times as slow without it, as on a Raspberry Pi (250 vs 65 µs, measured with the instructions disabled).
- * Small frames take 3–4 µs with either cipher, because Node creates an object for each.
+ * Small frames take 3–4 µs with either cipher, because Node creates an object for each frame.
  *
  * Sources: Perrin, *The Noise Protocol Framework* (revision 34, 2018), §5, §7.5, §9; the tests run its published
  * vectors. RFC 5869 (HKDF), RFC 7748 (X25519), RFC 8439 (ChaCha20-Poly1305). Hoang, Reyhanitabar, Rogaway, Vizár,

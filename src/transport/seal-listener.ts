@@ -1,12 +1,15 @@
 /**
- * The listener's side of the handshake (seal.ts). It admits peers that prove the cluster key or a token made with it.
+ * The listener's side of the handshake (seal.ts). It admits peers that prove that they hold the cluster key or a token
+ * made with it.
  *
- * Until the proof is authenticated, the listener reads only lengths and numbers at fixed offsets, keeps only 54 bytes
- * and a timer, and computes only hashes (no X25519). At most `halfOpenMax` handshakes run at once. A new one evicts the
- * oldest, because a legitimate handshake finishes quickly and those of a flood never do.
+ * An unauthenticated peer can cause very little work. Until its proof is verified, the listener reads only lengths and
+ * numbers at fixed offsets, keeps only 54 bytes and a timer, and computes only hashes (no X25519). At most
+ * `halfOpenMax` handshakes run at once. A new one evicts the oldest, because a legitimate handshake finishes quickly,
+ * while those of an attacker who floods the listener never finish.
  *
  * The listener does the same work for every token, even a forged one, so its response to a wrong secret reveals nothing
- * about a token id. Only a peer that has proven a token learns, encrypted, that it has expired or been revoked.
+ * about a token id. It says that a token has expired or been revoked only after the peer has proven the token's secret,
+ * and only in an encrypted message.
  */
 import { concat } from '../../crdts/bytes.ts';
 import { HearsayError } from '../../crdts/error.ts';

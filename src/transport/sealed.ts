@@ -1,11 +1,13 @@
 /**
  * An encrypted connection, after the handshake (seal.ts).
  *
- * Messages sent in one JavaScript turn are length-prefixed and coalesced into frames of up to 4 KiB, because sealing
- * and opening a frame costs 7 µs even if it is tiny. A message waits only until the sender's code returns.
+ * Data is encrypted in *frames*, and encrypting and decrypting a frame costs 7 µs even if it is tiny. Messages sent in
+ * one JavaScript turn are therefore length-prefixed and combined into frames of up to 4 KiB. This delays a message only
+ * until the sender's code returns.
  *
- * The close reason travels in a final sealed frame. A close without that frame is reported as `Lost`, because anyone on
- * the network path could forge the transport's close code. Codes that the transport detects itself are passed through.
+ * The close code and reason travel in a final encrypted frame, because anyone on the network path could forge those of
+ * the underlying transport. A close without that frame is reported as `Lost`. The exception is a code that the
+ * transport can detect by itself, such as `TooSlow`, which is passed through.
  */
 import { TAG_BYTES } from '../auth/primitives.ts';
 import type { TokenClaims } from '../auth/token.ts';

@@ -5,8 +5,9 @@ import { SYNC_PATH } from './contract.ts';
  * Returns the WebSocket URLs to try, in order, for `http://host:port` or `ws://host:port`, or their TLS forms. Throws
  * `InvalidUrl`.
  *
- * A path is either the prefix under which a proxy publishes the node, or the WebSocket endpoint itself, so both are
- * tried. With `http` the prefix is likelier, with `ws` the endpoint. A path that ends in `SYNC_PATH` is the endpoint.
+ * A path in the address is ambiguous. It may be a prefix under which a proxy publishes the node, so that `SYNC_PATH`
+ * must be appended, or it may be the WebSocket endpoint itself. Both are tried, the likelier one first: the prefix for
+ * `http`, the endpoint for `ws`. A path that already ends in `SYNC_PATH` is always the endpoint.
  */
 export function syncUrls(text: string): string[] {
   const url = URL.canParse(text) ? new URL(text) : undefined;

@@ -1,14 +1,15 @@
 /**
- * A node's WebSocket transport, using `ws` on the HTTP server that also serves the API. Browsers support WebSockets,
- * proxies forward them, and one port serves everything.
+ * A node's WebSocket transport, using the package `ws` on the HTTP server that also serves the API. WebSockets are used
+ * because browsers support them, proxies forward them, and one port can then serve everything.
  *
  * The path, sub-protocol, origin and connection count are checked before anything is allocated. Input from an
  * unauthenticated peer is bounded. A message has at most `MESSAGE_BYTES_MAX` bytes, and ws closes the connection before
  * reading more. Text messages are rejected. Compression is off, because a small frame could expand to any size and
- * because it is 12 times slower. Rejections are counted and are not errors of this node.
+ * because it is 12 times slower. Rejected input is counted, but is not treated as an error of this node.
  *
- * A deliberate close sends status 4000 and the reason `Code: text`. A web page is rejected in the same way, after a
- * completed upgrade, because a browser reports any HTTP rejection to the page as just "1006".
+ * A deliberate close sends status 4000 and the reason `Code: text`. To reject a web page, the node completes the
+ * upgrade and then closes in this way. An HTTP error would not tell the page why, because browsers report every such
+ * error as just close code 1006.
  *
  * Known limit: this layer does not detect a peer that vanishes silently (a pulled cable). The replica's heartbeats do.
  */

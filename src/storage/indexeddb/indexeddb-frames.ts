@@ -1,9 +1,9 @@
 /**
- * Stores the frames of a log in IndexedDB. It handles connections, which may close at any time, transactions and their
- * errors.
+ * Stores the frames (commits) of a log (rolling-log.ts) in IndexedDB. This file handles transactions and their errors,
+ * and database connections, which may close at any time.
  *
- * A frame is stored under its number. A large frame is split into pieces with fractional keys, and its last piece has
- * the frame's number. For example, frame 7 in three pieces is at 6⅓, 6⅔ and 7.
+ * A frame's IndexedDB key is its number. A large frame is split into pieces with fractional keys, and its last piece
+ * has the frame's number. For example, frame 7 in three pieces is at 6⅓, 6⅔ and 7.
  *
  * Browsers freeze background pages. A frozen page never finishes its transactions, which would block the other tabs. So
  * transactions are aborted before a freeze and retried when the page resumes.

@@ -1,7 +1,7 @@
 /**
  * Browser storage on IndexedDB. Reads must be synchronous and IndexedDB's are not, so all data is held in memory. Each
- * commit is written as one frame of a log (rolling-log.ts), which is replayed when the store opens. One row per record
- * would cost ten times as much.
+ * commit is written as one *frame* of a log (rolling-log.ts), which is replayed when the store opens. A log is used
+ * because writing each record as its own IndexedDB row would cost ten times as much.
  *
  *     put, delete ──▶ memory, with the previous values kept for rollback
  *     commit ──▶ a frame ──▶ queue ──▶ one transaction for all queued frames ──complete──▶ durable
@@ -9,8 +9,8 @@
  *                                          │ out of space, data deleted or store taken over: the storage fails, and
  *                                          ▼ memory is rolled back to the last durable commit
  *
- * Invariant: the storage contains everything that its previous owner wrote, and it is the only writer
- * (indexeddb-frames.ts).
+ * Invariant: opening a store takes it over from its previous writer, such as another tab. The new storage contains
+ * everything that the previous writer wrote, and is the only writer from then on (indexeddb-frames.ts).
  */
 import { HearsayError } from '../../../crdts/error.ts';
 import { MemoryStore } from '../../../crdts/memory.ts';

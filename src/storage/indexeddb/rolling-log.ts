@@ -1,18 +1,18 @@
 /**
  * A self-compacting log of commits. It persists an in-memory store where there is no LMDB, as in a browser, and stays
- * below four times the size of the store. This module does no I/O. indexeddb.ts stores the frames.
+ * below four times the size of the store. This module does no I/O. indexeddb.ts stores the log.
  *
- * Each commit is one frame that holds the changed entries. Once the log is more than twice the size of the store, a
- * compaction *pass* starts, and each frame also copies the next few entries in key order. When the pass ends, the
- * frames before its start are obsolete:
+ * Each commit appends one *frame*, which holds the changed entries. Once the log is more than twice the size of the
+ * store, a compaction *pass* starts. During a pass, each new frame also gets a copy of the store's next few entries, in
+ * key order. When the pass has copied the last key, the frames before its start are obsolete:
  *
  *     frames   1  2  3  4  5  6  7         4 starts a pass: it holds its changes and the entries from the first key on
  *                       ╰── a … k … z      7 ends the pass: 4–7 hold every entry, so 1–3 can be deleted
  *
- * Each frame records the oldest frame still needed and the position of the pass, so a reopened log resumes where it
- * stopped.
+ * Each frame records the oldest frame still needed (`from`) and the position of the pass, so a reopened log resumes
+ * where it stopped.
  *
- * Invariant: replaying the frames from `from` to the last one gives the state of the store at the last commit.
+ * Invariant: replaying the oldest needed frame and all later ones gives the state of the store at the last commit.
  */
 import { Reader, refuseUnless, Writer } from '../../../crdts/bytes.ts';
 import type { Key, OrderedStore } from '../../../crdts/store.ts';

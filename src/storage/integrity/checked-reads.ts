@@ -1,10 +1,12 @@
 /**
- * Allows reads while the full check of a file is still running. ⚑ damage-first: the pages on the path to a key are
- * checked before LMDB follows them.
+ * Allows reads while the corruption check of the whole LMDB file (soundness.ts) is still running.
  *
- *     root ─▶ branch ─▶ leaf      each page is checked once, in about 10 µs; a leaf covers all keys within its bounds
+ * ⚑ damage-first: before LMDB looks up a key, this module checks the B+ tree pages that the lookup will visit.
  *
- * The file must not be written meanwhile.
+ *     root ─▶ branch ─▶ leaf      each page is checked once, in about 10 µs
+ *
+ * Once a leaf page is checked, every key in its range is safe to read. The file must not be written until the whole
+ * check has finished.
  */
 import { firstIndex } from '../../../crdts/search.ts';
 import type { Key } from '../../../crdts/store.ts';

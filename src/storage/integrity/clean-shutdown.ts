@@ -1,8 +1,11 @@
 /**
- * Records a clean shutdown. If the data file is unchanged since then, the last writer created or checked it, and no
- * program has written it since. Only the disk can have corrupted it, so the check can run after the store has opened.
+ * Records a clean shutdown in a marker file, so that the next open need not wait for the corruption check.
  *
  *     closed: 1835077 3551232 1797667123456789012      the data file's inode, size and ctime in nanoseconds
+ *
+ * The writer that left the marker had either created the data file or checked it. If the data file still matches the
+ * marker, no program has written it since. Only the disk can then have corrupted it, so the check can run after the
+ * store has opened.
  */
 import { type BigIntStats, readFileSync, statSync } from 'node:fs';
 import { rm, stat, writeFile } from 'node:fs/promises';

@@ -1,11 +1,14 @@
 /**
- * Scans the whole file for the pages that a corrupt page referred to. A corrupt branch then loses no data, because its
- * leaves still exist and each contains its own keys.
+ * Finds the pages of LMDB's B+ tree that are unreachable because a page above them is corrupt. A corrupt branch page
+ * then loses no data, because the leaf pages below it still exist and each contains its own keys.
+ *
+ * In every state of the file, each page is either used once or on the free list. A scan of the whole file therefore
+ * finds the unreachable pages by elimination:
  *
  *     all pages − reachable pages − free pages = corrupt pages and the pages that only they referred to
  *
- * This holds because, in every state of the file, each page is either used once or free. If the free list is corrupt
- * too, nothing is recovered, because a stale leaf cannot be told from a current one.
+ * If the free list is corrupt too, nothing is recovered, because a freed leaf with old data cannot be told from a
+ * current one.
  */
 import type { Key } from '../../../crdts/store.ts';
 import type { LmdbFile, Meta } from './lmdb-file.ts';

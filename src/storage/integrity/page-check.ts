@@ -1,12 +1,13 @@
 /**
  * Finds truncation and corrupt pages in LMDB's file before LMDB reads it.
  *
- * LMDB maps the file into memory and assumes that it is intact. Reading past its end kills the process with SIGBUS. A
- * cursor that reaches an invalid page kills it with an assertion. Neither can be caught.
+ * LMDB maps the file into memory and assumes that it is intact. Reading past the end of the file kills the process with
+ * SIGBUS, and reaching an invalid page kills it with a failed assertion. Neither can be caught.
  *
- *     the file is shorter than it claims   walk the trees to see whether every reachable page is in the file; trailing
- *                                          pages that one transaction allocated and freed may never have been written
- *     pages may be corrupt                 walk the records to find the key ranges below invalid pages
+ * - *Truncation.* A file that is shorter than its meta page claims may still be valid, because trailing pages that one
+ *   transaction allocated and freed may never have been written. `extentOf` therefore walks the trees to see whether
+ *   every reachable page is in the file.
+ * - *Corrupt pages.* `stretchesOf` walks the tree of records to find the key ranges that invalid pages make unreadable.
  */
 import type { Key } from '../../../crdts/store.ts';
 import { isKnownHere, LmdbFile, type Meta, type PageNode } from './lmdb-file.ts';

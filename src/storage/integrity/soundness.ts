@@ -1,15 +1,15 @@
 /**
- * Checks that LMDB can safely read its file. It visits every page that LMDB could reach, in file order, at the speed of
- * the disk.
+ * Checks that LMDB can safely read its file. The check visits every page that LMDB could reach, in file order, at the
+ * speed of the disk.
  *
  * ⚑ damage-first: LMDB trusts its pages, and they have no checksums. On a corrupt page it may mistake an empty key for
  * the end of the data, or crash the process.
  *
- *     level by level     root ─▶ branches ─▶ leaves ─▶ first pages of long values
- *     for each page      its number and type are right, its nodes lie within it, and its keys fit the parent's bounds
+ *     level by level     root ─▶ branch pages ─▶ leaf pages ─▶ the first page of each long value
+ *     for each page      its number and type are right, its entries lie within it, and its keys fit the parent's bounds
  *
- * The check takes 0.2 s for a million small records (360 MB) in the page cache. Otherwise it takes as long as reading
- * them from disk.
+ * For a million small records (360 MB), the check takes 0.2 s if the file is in the operating system's cache. Otherwise
+ * it takes as long as reading the file from disk.
  *
  * Limitation: it does not detect changed bytes inside a value. Those show up when the record is decoded, or in the
  * fingerprint (src/repair/guard.ts).

@@ -1,13 +1,13 @@
 /**
- * Compacts a data file. LMDB reuses free pages but never returns them to the file system. Its compacting copy omits
- * free pages and writes the rest in order.
+ * Compacts a data file. LMDB reuses free pages but never returns them to the file system. It can, however, copy a
+ * database without its free pages, writing the rest in order. That copy replaces the original:
  *
  *     data.mdb ──copy──▶ compacting/data.mdb ──fsync, rename──▶ data.mdb
  *
  * Compaction holds the writer lock throughout, so no write can be lost. Existing readers continue to read the old file.
  *
- * ⚑ reader-seen: LMDB's reader table is deleted with the old file, so that its readers are not mistaken for readers of
- * the new one.
+ * ⚑ reader-seen: LMDB's table of active readers (`lock.mdb`) is deleted too, so that readers of the old file are not
+ * mistaken for readers of the new one.
  */
 import { mkdir, rename, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -52,7 +52,7 @@ export async function compactLmdb(dir: string, settle: Settle | null = null): Pr
   const lock = await lockDirectory(dir);
   const workshop = join(dir, WORKSHOP);
   try {
-    // A killed compaction may have left it behind.
+    // A killed compaction may have left this directory behind.
     await rm(workshop, { recursive: true, force: true });
     await mkdir(workshop);
     const [data, copy] = [join(dir, DATA_FILE), join(workshop, DATA_FILE)];

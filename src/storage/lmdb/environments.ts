@@ -1,12 +1,13 @@
 /**
  * Tracks which files LMDB has open in this process, and in which mode. lmdb-js opens each file once per process. A
- * second caller gets the first caller's environment, whatever mode it asks for.
+ * second caller shares the first caller's handle (an LMDB *environment*), and so gets the first caller's mode,
+ * whichever mode it asks for.
  *
  * If a file were opened read-only and then for writing, every write would fail, even after the reader had closed. This
  * module rejects that case before lmdb-js sees it. The opposite order is fine, because a reader can use a writer's
  * environment.
  *
- * Limitation: worker threads do not see each other's entries.
+ * Limitation: each worker thread tracks only the files that it opened itself.
  */
 import { statSync } from 'node:fs';
 import { HearsayError } from '../../../crdts/error.ts';

@@ -2,38 +2,40 @@
  * Opens a node's storage. The data is in LMDB, a copy-on-write B+ tree in one memory-mapped file, accessed through
  * lmdb-js.
  *
- * Opening a bad store does more harm than failing to open it, so all checks run before the first write. The directory
- * must be writable, have free space and have no other writer. The file must be a hearsay database of a known format,
- * and intact. Each failure has its own error code.
+ * Opening a bad store does more harm than failing to open it, so the store is checked before the first write. The
+ * directory must be writable, have free space and have no other writer. The file must be a hearsay database of a known
+ * format, and intact. Each failure has its own error code.
+ *
+ * The check for corrupt pages takes longer as the data grows, so it need not delay the open. If the file is unchanged
+ * since a clean shutdown, reads can start while that check runs (checked-reads.ts). A file larger than
+ * `checkedFirstBytes` is checked while it is read and written, unless its last writer crashed.
  *
  * The records are in the named database `records`. The root database has the key `format`, with the value `hearsay 3`.
- * A database with other contents is foreign and is left unchanged, except for `lock.mdb`, which every LMDB reader
+ * A database with other contents is not hearsay's and is left unchanged, except for `lock.mdb`, which every LMDB reader
  * writes.
  *
  * A write-ahead log (WAL, logged-storage.ts) sits in front of LMDB, so a commit costs one append and one sync. LMDB is
- * written in large transactions, each synced in LMDB's native order: the pages, fdatasync, then the root through a file
- * opened with O_DSYNC. The lmdb-js default, `overlappingSync`, is off. It publishes before it flushes, adds its own
- * recovery, and makes close() hang after a failed flush.
+ * written in large transactions, each made durable in LMDB's native way: write the pages, call fdatasync, then write
+ * the root through a file opened with O_DSYNC. The lmdb-js default, `overlappingSync`, is off, because it makes a
+ * transaction visible before flushing it, adds its own recovery, and makes close() hang after a failed flush.
  *
- * ⚑ old-builds: the first write upgrades `format`.
+ * ⚑ old-builds: a store in an older format can be opened, and the first write upgrades its `format`. The formats are:
  *
  *     hearsay 1    no WAL; each dot-index entry is stored separately
  *     hearsay 2    the same, with a WAL that may hold data that LMDB lacks
  *     hearsay 3    an optional WAL, and grouped dot-index entries (crdts/dot-index.ts)
  *
- * Earlier builds never synced in `relaxed` mode. They left a file named `relaxed` that holds the machine's boot id. If
- * the machine has rebooted since, the data file may be corrupt and is rejected with `StorageTorn`.
- *
- * A file that is unchanged since a clean shutdown is checked after the store has opened (checked-reads.ts). Otherwise
- * the time to open would grow with the data.
+ * With `relaxed` durability, earlier builds never synced. They left a file named `relaxed` that holds the machine's
+ * boot id. If the machine has rebooted since, unsynced pages may have been lost, so the data file is rejected with
+ * `StorageTorn`.
  *
  * Limitations:
  *   - Corruption that occurs while the store is open is detected only when the consistency guard has read everything
- *     (src/repair/guard.ts). Until then LMDB may mistake it for the end of the data, or crash the process. The next
- *     start reports it.
+ *     (src/repair/guard.ts). Until then LMDB may mistake a corrupt page for the end of the data, or crash the process.
+ *     The next start reports the corruption.
  *   - Truncating the open file, or an unreadable sector, kills the process with SIGBUS, because the file is mapped.
- *   - A `readOnly` store on a read-only file system stays open until the process exits. lmdb-js loses track of an
- *     environment whose lock file it could not open for writing.
+ *   - A `readOnly` store on a read-only file system stays open until the process exits, because lmdb-js loses track of
+ *     a database whose lock file it could not open for writing.
  */
 import { messageOf } from '../refusals.ts';
 import { accessSync, closeSync, existsSync, openSync, readSync, type Stats, statfsSync, statSync } from 'node:fs';

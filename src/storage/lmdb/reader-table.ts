@@ -1,12 +1,15 @@
 /**
  * Inspects LMDB's reader table in `lock.mdb`, which tells a writer which pages are still being read. LMDB identifies a
- * process only by its pid. It tests whether the process is alive through a lock on the byte at that offset.
+ * reading process only by its pid. Each such process locks one byte of the file, at the offset equal to its pid, and
+ * LMDB tests that lock to see whether the process is alive.
  *
- * ⚑ reader-seen: processes in different containers may have the same pid. In lmdb-js, the second one waits 10 s for the
- * first one's lock and then crashes. This module detects the conflict before LMDB is opened.
+ * ⚑ reader-seen: two processes in different containers may have the same pid, and so need the same lock. In lmdb-js,
+ * the second process waits 10 s for it and then crashes. This module detects the conflict before LMDB is opened, by
+ * looking for a table entry with this process's pid.
  *
- * An entry with this process's pid may also be left over from a killed process. Only a different process can tell the
- * two cases apart. So if there is such an entry, a child process is started, in which LMDB removes stale entries.
+ * Such an entry may also be left over from a killed process, and only a process with a different pid can tell the two
+ * cases apart. So if there is one, a child process is started, in which LMDB removes stale entries. An entry that
+ * remains is a real conflict.
  */
 import { spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';

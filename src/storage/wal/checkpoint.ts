@@ -2,11 +2,12 @@
  * A checkpoint copies entries from the write-ahead log into LMDB. It works in slices and uses several transactions, so
  * that it does not block the event loop.
  *
- * Each slice is a range of keys, so an LMDB page is rewritten for only one slice. Slicing in arrival order rewrites ten
- * times as many pages.
+ * Each slice is a range of keys, so neighbouring keys, which share an LMDB page, are written together. Slicing in
+ * arrival order would rewrite ten times as many pages.
  *
- * ⚑ half-moved: LMDB records that a checkpoint has begun no later than it receives the first entries. It records
- * completion only once all entries are on disk.
+ * ⚑ half-moved: readers must be able to tell that LMDB holds only part of a checkpoint. A note that the checkpoint has
+ * begun is therefore stored with the first slice. The note that it is complete is stored only once all entries are on
+ * disk.
  */
 import { soon } from '../../system/timers.ts';
 import type { LogNote } from './log-frames.ts';

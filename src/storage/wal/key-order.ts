@@ -1,5 +1,6 @@
 /**
- * Sorts the keys of a layer (pending.ts) lazily. It is a quicksort that partitions only the blocks that a range needs.
+ * Lazily sorts the keys of a layer of writes (pending.ts). The keys are kept in *blocks*. The blocks are in order, but
+ * the keys within a block need not be. A range read splits blocks as quicksort does, but only the blocks that it needs.
  *
  *     [q c x a m e]      a range from "d" splits the block repeatedly, until the block for "d" is small enough to sort
  *     [a c e] [q x m]
@@ -7,8 +8,8 @@
  * The first range over a large layer costs about two comparisons per key, and later ranges cost very little. All ranges
  * together cost one sort, spread over small steps. Keys are identified by number, in insertion order.
  *
- * Invariant: each placed key is in exactly one block. It is at least that block's `low` and less than the next block's
- * `low`. Block boundaries are added but never removed.
+ * Invariant: a key that has been assigned to a block is in no other block. It is at least that block's lower bound
+ * (`low`) and less than the next block's. Block boundaries are added but never removed.
  *
  * Source: Idreos, Kersten, Manegold, *Database cracking* (2007). Unlike the paper, this splits at random keys and not
  * at the queried ones.

@@ -1,6 +1,6 @@
 /**
- * Reads from LMDB through layers of newer entries that are only in the write-ahead log so far. The newest layer is
- * last.
+ * Combines LMDB with *layers* (pending.ts) for reading. A layer holds, in memory, newer entries that have not reached
+ * LMDB yet. In a list of layers, the newest is last.
  */
 import type { Key, OrderedStore, RangeOptions } from '../../../crdts/store.ts';
 import type { Snapshot } from '../contract.ts';

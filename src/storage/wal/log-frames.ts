@@ -1,19 +1,23 @@
 /**
- * The file format of the write-ahead log (WAL). Each commit is one *frame*, which is recovered completely or not at
- * all:
+ * The file format of the write-ahead log (WAL). The WAL is a sequence of *frames*. A frame holds one or more whole
+ * commits, and is recovered completely or not at all. Its fields, with their sizes in bytes:
  *
  *     run  number  synced  length  checksum │ entries (packed-entries.ts)
  *     8    8       8       4       4        │
  *
- * A *run* starts with a writer's first frame and ends when all its frames are checkpointed into LMDB. After a crash,
- * the next writer continues the same run. Files are overwritten in place, so frames of other runs are ignored. `number`
- * counts from 1 in each run.
+ * `run` is a random id that a series of frames shares. The series starts with a writer's first frame and ends when all
+ * its frames are checkpointed (copied) into LMDB. After a crash, the next writer continues the same run. Files are
+ * overwritten in place and may still hold frames of earlier runs, which readers ignore. `number` counts from 1 in each
+ * run.
  *
- * `synced` is the last frame known to be on disk when this frame was written. If a valid frame says that a missing
- * frame was synced, the disk has lost it. Any other missing frame is treated as never acknowledged.
+ * `synced` is the number of the last frame known to be on disk when this frame was written. It tells recovery why a
+ * frame is missing. If a valid frame says that the missing one was synced, the disk has lost it. Otherwise the missing
+ * frame is treated as never acknowledged.
  *
  * LMDB stores the checkpoint position (`LogNote`) in the same transactions as the entries. A checkpoint spans several
- * transactions, so LMDB may hold frames in part. A reader then needs all frames after `has`, up to `begun`.
+ * transactions, so the position has two frame numbers. LMDB holds the frames up to `has` completely, and may hold parts
+ * of the later frames up to `begun`. To see only whole commits, a reader must read those partly copied frames from the
+ * WAL.
  */
 import { crc32 } from 'node:zlib';
 import { Reader, refuseUnless, Writer } from '../../../crdts/bytes.ts';

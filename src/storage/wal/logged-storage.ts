@@ -1,26 +1,27 @@
 /**
  * Implements the storage contract with a write-ahead log (WAL) in front of LMDB. A commit is durable once it is in the
- * WAL. A later checkpoint copies many commits into LMDB at once.
+ * WAL, to which it is appended in a *frame* (log-frames.ts). A later checkpoint copies many commits into LMDB at once.
+ * A write passes through these stages, and reads search them from left to right:
  *
  *     put, delete         commit()          one frame at a time         synced         checkpoint         done
  *     ───────────▶ open ───────────▶ queued ──────────────────▶ writing ──────▶ logged ─────────▶ moving ──────▶ LMDB
- *     read order:  first             second                     third           …                 …              last
  *
  * Commits made while a frame is being written collect in `queued` and share the next frame, one sync and one promise.
  *
- * Every stage before LMDB is held in memory and is bounded. Callers bound the writes that are not yet durable, by
- * awaiting their commits or by watching `pendingBytes`. `fileBytesMax` and `fileEntriesMax` bound the logged writes.
- * Beyond those limits, commits wait for the running checkpoint, so a slow disk applies backpressure.
+ * Every stage before LMDB is held in memory and is bounded. Callers must limit the writes that are not yet durable, by
+ * awaiting their commits or by watching `pendingBytes`. The settings `fileBytesMax` and `fileEntriesMax` limit the
+ * logged writes. Beyond those limits, commits wait for the running checkpoint, so a slow disk applies backpressure.
  *
- * Invariant: an entry in a newer stage, including a deletion, hides the entries in older stages.
+ * Invariant: an entry in a stage further left, including a deletion, hides older entries for the same key.
  *
  * ⚑ log-first: a frame is on disk before it is checkpointed, and it is overwritten only after LMDB has its entries on
  * disk.
  *
- * Two kinds of commit bypass the WAL and go directly to LMDB, once everything logged before them is checkpointed. The
- * first few commits do, so that a process that writes little never creates a WAL. Large commits of large values do,
- * because LMDB writes them just as fast and the WAL would write them a second time. For 5 MB batches of 10 kB values
- * that are inserted and then overwritten, this saves about a third of the CPU time and of the bytes written.
+ * Two kinds of commit bypass the WAL and go directly to LMDB, once everything logged before them is checkpointed:
+ * - The first few commits after opening, so that a process that writes little never creates a WAL.
+ * - Large commits of large values, because LMDB writes them just as fast and the WAL would write them a second time.
+ *   For 5 MB batches of 10 kB values that are inserted and then overwritten, this saves about a third of the CPU time
+ *   and of the bytes written.
  */
 import { HearsayError } from '../../../crdts/error.ts';
 import { checkKey, KEY_BYTES_MAX, type Key, type RangeOptions } from '../../../crdts/store.ts';

@@ -1,12 +1,13 @@
 /**
- * A Bloom filter of the records and dot-index groups written to a store that was empty when it was opened.
+ * A Bloom filter that tells whether a key is *new*, that is, has never been written. It covers the keys of records and
+ * of the dot index, and is used only for a store that was empty when it was opened.
  *
  * Every write first reads the record that it replaces. While a store is being filled, that record rarely exists, and
- * finding that out means searching every WAL layer and then LMDB. The filter skips the search. That saves about 10% of
- * the CPU time when small records are inserted into a new store.
+ * finding that out means searching every layer of the write-ahead log and then LMDB. For a new key, the search is
+ * skipped. That saves about 10% of the CPU time when small records are inserted into a new store.
  *
- * Invariant: a key that was written is never reported as new. About 1% of unwritten keys are not reported as new
- * either. That rate grows with the number of keys, so the filter is dropped beyond `KEYS_MAX`.
+ * Invariant: a key that was written is never reported as new. The opposite error only costs a search, and affects about
+ * 1% of new keys. That rate grows with the number of keys, so the filter is dropped beyond `KEYS_MAX`.
  *
  * Source: Putze, Sanders, Singler, *Cache-, hash- and space-efficient Bloom filters* (2007), §3. All bits of a key are
  * in one cache line.
@@ -20,7 +21,7 @@ const WORDS_A_BLOCK = 16;
 /** At this many keys, the false positive rate is 10%. */
 const KEYS_MAX = 1_500_000;
 
-/** The first byte of their keys (src/sync/key-spaces.ts). */
+/** The first byte of the keys of records and of dot-index groups (src/sync/key-spaces.ts). */
 const [RECORDS, GROUPS] = ['r'.charCodeAt(0), 'i'.charCodeAt(0)];
 
 export class NewRows {

@@ -1,11 +1,11 @@
 /**
- * Entries stored consecutively in one buffer, in the format of a write-ahead log frame (log-frames.ts):
+ * Key-value entries stored consecutively in one buffer, in the format of a write-ahead log frame (log-frames.ts):
  *
  *     key length  value length + 1 (0 for a deletion)  key  value
- *     2           4
+ *     2 bytes     4 bytes
  *
- * An entry is identified by its offset. A string, an array and a Map slot per entry would take several times the
- * memory, and the garbage collector would copy each of them twice.
+ * An entry is identified by its offset, so it needs no objects of its own. Keeping a string, an array and a Map slot
+ * for each entry would take several times the memory, and the garbage collector would copy each of them twice.
  */
 import type { Key } from '../../../crdts/store.ts';
 import { hashOfKeyIn } from './key-hash.ts';

@@ -1,10 +1,13 @@
 /**
- * One layer of writes that are not in LMDB yet (see overlay.ts). It is a hash table that allocates no object per entry.
+ * A *layer*: an in-memory set of writes that are not in LMDB yet. Reads look through the layers before LMDB
+ * (overlay.ts). A layer is a hash table that allocates no object per entry. Instead, each key gets a number, in
+ * insertion order, and all entries share one buffer (packed-entries.ts). A lookup takes these steps:
  *
- *     hash of the key ─▶ slots: hash and number ─▶ places, by number ─▶ the entries, packed (packed-entries.ts)
+ *     hash of the key ─▶ `slots`: the key's number ─▶ `places`: the offset of its entry ─▶ the entry in the buffer
  *
  * A key that is written again keeps its number, and its new entry is appended. The old entry is wasted space until
- * `pack`. Keys are sorted lazily, as far as a range, `prepare` or a checkpoint needs (key-order.ts).
+ * `pack` removes it. Keys are sorted lazily, only as far as a range read, `prepare` or a checkpoint requires
+ * (key-order.ts).
  *
  * Invariant: at most half of the slots are in use. Collisions are resolved by linear probing.
  */

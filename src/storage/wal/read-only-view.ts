@@ -3,11 +3,12 @@
  * consistent state:
  *
  *     1. read the WAL files         everything durable so far is in them or in LMDB
- *     2. take an LMDB snapshot      its note says which frames it lacks, and which it may have in part
- *     3. overlay those frames
+ *     2. take an LMDB snapshot      it records which WAL frames LMDB lacks, and which it may hold only in part
+ *     3. overlay those frames       their entries take precedence over the snapshot's
  *
- * ⚑ half-moved: a needed frame can be missing because the writer overwrote it, or began to checkpoint it, between steps
- * 1 and 2. The reader then starts again. If the same frame is missing twice in a row, the WAL is corrupt.
+ * ⚑ half-moved: the writer keeps working between steps 1 and 2. It may overwrite a frame, or write a new one and begin
+ * to checkpoint it, so the snapshot can need a frame that step 1 did not find. The reader then starts again. If the
+ * same frame is missing twice in a row, the WAL is corrupt.
  */
 import type { HearsayError } from '../../../crdts/error.ts';
 import type { Key, RangeOptions } from '../../../crdts/store.ts';

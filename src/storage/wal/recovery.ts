@@ -1,13 +1,15 @@
 /**
- * Crash recovery for the write-ahead log (WAL). The next writer loads the remaining frames into memory and appends
- * after the last one. It checkpoints them while the store is in use, because doing so first takes seconds, and longer
- * for a larger store.
+ * Crash recovery for the write-ahead log (WAL). The next process that opens the store for writing loads the frames that
+ * are not checkpointed yet into memory, and appends after the last one. It checkpoints them while the store is in use,
+ * because doing so before the store opens would take seconds, and longer for a larger store.
  *
- * ⚑ log-first: before the writer appends, everything after the last frame is truncated and the rest is synced.
- * Otherwise a torn new frame could complete a discarded frame with the same number.
+ * ⚑ log-first: before the writer appends, everything after the last valid frame is truncated and the rest is synced. A
+ * partly written frame, which recovery has discarded, could otherwise come back. The next frame gets the same number
+ * and offset, so if its write is interrupted too, it may supply exactly the bytes that the discarded frame lacked.
  *
- * Limitation: if a power cut left a gap in a `relaxed` WAL, recovery checkpoints before the store opens. A read-only
- * view may have seen the frames after the gap, so their numbers must not be reused.
+ * Limitation: with `relaxed` durability, commits are not synced, so a power cut can lose one frame and keep later ones.
+ * Recovery discards the frames after such a gap. Their numbers must not be reused, because a read-only view may have
+ * seen those frames. In this case recovery therefore checkpoints and deletes the WAL before the store opens.
  */
 import type { LogFiles } from './log-files.ts';
 import { type Logged, type LogNote, readLogged } from './log-frames.ts';

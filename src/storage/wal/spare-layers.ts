@@ -1,6 +1,7 @@
 /**
- * A pool of used layers. Allocating new memory takes longer than filling it, and large allocations trigger garbage
- * collection. Reuse saves about 20% of the CPU time for batches of 10 kB values, and less for small ones.
+ * A pool of emptied layers (pending.ts), kept so that their memory can be reused. Allocating new memory takes longer
+ * than filling it, and large allocations trigger garbage collection. Reuse saves about 20% of the CPU time for batches
+ * of 10 kB values, and less for small ones.
  */
 import { idle, type Timer } from '../../system/timers.ts';
 import { Pending } from './pending.ts';

@@ -1,15 +1,16 @@
 /**
- * Appends frames to the write-ahead log (WAL). A commit costs one append and one sync. The WAL alternates between two
- * files:
+ * Appends frames (log-frames.ts) to the write-ahead log (WAL). A commit costs one append and one sync. The WAL
+ * alternates between two files, and each switch is called a *turn*. The numbers here are frames:
  *
  *     file 0   1 2 3 4 5 ·turn·            11 12 13 …      overwritten once 1–5 are checkpointed
  *     file 1             6 7 8 9 10 ·turn·                 written while 1–5 are being checkpointed
  *
- * The files are truncated only after a crash and stop growing after their first cycle, because a file whose size is
- * unchanged syncs faster.
+ * A file syncs faster if its size is unchanged. The files are therefore overwritten in place, so they stop growing
+ * after their first cycle, and they are truncated only after a crash.
  *
- * Invariant: a frame is written only after the previous one is durable, so a power cut can tear only the last frame.
- * The exception is `relaxed`, which syncs only before a checkpoint. There a power cut may tear any frame written since.
+ * Invariant: a frame is written only after the previous one is durable, so a power cut can leave only the last frame
+ * incomplete. The exception is `relaxed` durability, which syncs only before a checkpoint. In that mode, any frame
+ * written since the last sync may be incomplete.
  */
 import { randomBytes } from 'node:crypto';
 import { HEAD_BYTES, headOf, type LogNote, type Run } from './log-frames.ts';
