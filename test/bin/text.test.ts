@@ -52,17 +52,17 @@ test.each(Object.entries(SAVED))('%s is read as what it was', async (_, save) =>
 test('Windows-1252 is refused, with its line, in whatever pieces it comes', async () => {
   const bytes = Buffer.from('first\r\nsecond\r\nZürich\r\n', 'latin1');
   expect(encodingOf(bytes)).toBe('utf-8');
-  expect(() => decodeText(bytes)).toThrow('line 3 is not UTF-8 text');
+  expect(() => decodeText(bytes)).toThrow('Line 3 is not valid UTF-8.');
   for (const size of [1, 7, 100])
     await expect(linesOf(bytes, size)).rejects.toMatchObject({
       code: 'InvalidText',
-      message: 'line 3 is not UTF-8 text',
+      message: 'Line 3 is not valid UTF-8.',
     });
 });
 
 test('half a character is no text', async () => {
   for (const bytes of [Buffer.from('a\n€').subarray(0, -1), Buffer.from('a\nb', 'utf16le').subarray(0, -1)])
-    await expect(linesOf(bytes, 2)).rejects.toMatchObject({ message: expect.stringContaining('line 2 ') });
+    await expect(linesOf(bytes, 2)).rejects.toMatchObject({ message: expect.stringContaining('Line 2 ') });
 });
 
 test('a line without end is refused before it fills the memory', async () => {

@@ -107,7 +107,7 @@ describe('a cluster of three', () => {
     // Each goes on, and does not hear the other.
     expect((await at(annAgain, 'set', 'x', '2')).code).toBe(0);
     expect((await at(bob, 'set', 'y', '2')).code).toBe(0);
-    await until(annAgain, ['status'], ({ out }) => out.includes('does not know the same cluster key'));
+    await until(annAgain, ['status'], ({ out }) => out.includes('its cluster key differs'));
     await bob.stop();
     replaceKey('keyed-too');
     const bobAgain = await restarted('keyed-too', '--join', annAgain.url);

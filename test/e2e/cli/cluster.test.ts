@@ -88,7 +88,10 @@ describe('a cluster of three', () => {
     expect(first.length).toBeGreaterThan(10);
     writeFileSync(session, 'ünsinn');
     const { code, err } = await at(bob, 'get', 'n', '--session', session);
-    expect({ code, err }).toEqual({ code: 1, err: expect.stringMatching(/\[InvalidSession\]\n.*Remove the file/) });
+    expect({ code, err }).toEqual({
+      code: 1,
+      err: expect.stringMatching(/\[InvalidSession\]\n.*Remove the session file/),
+    });
     expect(await at(ann, 'set', 'x', '1', '--w', '4')).toMatchObject({
       code: 1,
       err: expect.stringContaining('[QuorumImpossible]'),
@@ -165,9 +168,10 @@ describe('a cluster of three', () => {
       expect(status).toMatch(/^cem +up +down +none +\d+ +\d+ +.*no sign of life/m);
       expect(status).toContain(`hearsay members remove ${cem.node.slice(0, 8)}`);
       const missed = await at(ann, 'set', 'x', '2', '--w', 'all', '--timeout', '100ms');
+      // On a busy machine bob may miss the deadline too.
       expect(missed).toMatchObject({
         code: 1,
-        err: expect.stringMatching(/not: cem.*\[QuorumNotReached\]\n.*hearsay status/s),
+        err: expect.stringMatching(/\(missing: [^\n]*\bcem\b.*\[QuorumNotReached\]\n.*hearsay status/s),
       });
       expect(await at(ann, 'members', 'remove', 'ann')).toMatchObject({
         code: 1,
@@ -188,7 +192,7 @@ describe('a cluster of three', () => {
         out: `{"node":"${cem.node}","status":"removed"}\n`,
       });
       cem.child.kill('SIGCONT');
-      expect(await until(cem, ['status'], /^! it was removed/m)).toContain('hearsay start --rejoin');
+      expect(await until(cem, ['status'], /^! The node was removed/m)).toContain('hearsay start --rejoin');
       await cem.stop();
       cem = await start('cem', ['--rejoin']);
       await until(ann, ['status'], /^cem +up +alive +equal/m);

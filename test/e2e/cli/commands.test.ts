@@ -153,9 +153,12 @@ describe('commands against a node', () => {
 
   test('what was to be JSON, and is not, is stored as text, and said to be', async () => {
     const unquoted = await hearsay('set', 'x', '{theme:dark}');
-    expect(unquoted).toMatchObject({ code: 0, err: expect.stringMatching(/^taken for text.*\n.*PowerShell/) });
+    expect(unquoted).toMatchObject({
+      code: 0,
+      err: expect.stringMatching(/^Treating the value as a string.*\n.*PowerShell/),
+    });
     const comma = await run(['set', 'x', '-', '--url', node.url], { input: '{\n "a": 1,\n}\n' });
-    expect(comma).toMatchObject({ code: 0, err: expect.stringMatching(/^taken for text[^\n]*\n$/) });
+    expect(comma).toMatchObject({ code: 0, err: expect.stringMatching(/^Treating the value as a string[^\n]*\n$/) });
     for (const text of ['{name}', '[done]', '(a: b)']) await output('set', 'x', text);
     await output('set', 'x', '{theme:dark}', '--string');
   });
@@ -220,7 +223,7 @@ describe('commands against a node', () => {
     expect(await output('get', 'dark')).toBe('true\n');
     expect(await json('disable', 'dark')).toMatchObject({ key: 'dark', type: 'flag' });
     expect(await output('get', 'dark', '--type', 'flag')).toBe('false\n');
-    expect(await hearsay('get', 'dark')).toMatchObject({ code: 1, err: expect.stringContaining('A flag that is off') });
+    expect(await hearsay('get', 'dark')).toMatchObject({ code: 1, err: expect.stringContaining('A disabled flag') });
     await output('enable', 'dark', '--ttl', '10m', '--type', 'flag-disable-wins');
     expect(await output('get', 'dark')).toBe('true\n');
   });
@@ -242,11 +245,13 @@ describe('commands against a node', () => {
       code: 1,
       signal: null,
       out: '',
-      err: expect.stringMatching(/^error: there is no value at ".." \[NotFound\]\n/),
+      err: expect.stringMatching(/^error: There is no value at ".."\. \[NotFound\]\n/),
     });
     const missing = await hearsay('get', 'nothing', '--json');
     expect(missing).toMatchObject({ code: 1, out: '' });
-    expect(JSON.parse(missing.err)).toEqual({ error: { code: 'NotFound', message: 'there is no value at "nothing"' } });
+    expect(JSON.parse(missing.err)).toEqual({
+      error: { code: 'NotFound', message: 'There is no value at "nothing".' },
+    });
   });
 
   test('ls', async () => {
@@ -265,7 +270,7 @@ describe('commands against a node', () => {
       err: expect.stringContaining('--after "l:b"'),
     });
     expect(await output('ls', 'l:', '--keys', '--all')).toBe('l:a\nl:b\nl:c\n');
-    expect(await hearsay('ls', 'none:')).toMatchObject({ code: 0, out: '', err: 'no keys\n' });
+    expect(await hearsay('ls', 'none:')).toMatchObject({ code: 0, out: '', err: 'No keys.\n' });
   });
 
   test('get, a part of a set or of a map at a time', async () => {
@@ -383,7 +388,7 @@ describe('commands against a node', () => {
     await watching.line();
     for (const socket of sockets) socket.destroy();
     await output('set', 'broken:1', '1');
-    await watching.errorLine('going on where it was');
+    await watching.errorLine('Resuming from the last change');
     expect(await watching.line()).toContain('"broken:1"');
     await watching.stop();
     for (const socket of sockets) socket.destroy();
@@ -444,12 +449,12 @@ describe('what goes wrong', () => {
     const { port: silentPort } = silent.address() as AddressInfo;
     const tls = await run(['status', '--url', `127.0.0.1:${silentPort}`]);
     expect(tls).toMatchObject({ code: 3, err: expect.stringContaining(`--url https://127.0.0.1:${silentPort}`) });
-    expect(tls.err).toContain('it closed the connection');
+    expect(tls.err).toContain('the server closed the connection');
     silent.close();
     const store = await open({ storage: 'memory', listen: { port: 0 } });
     const plain = await run(['status', '--url', `https://127.0.0.1:${store.port}`]);
     expect(plain).toMatchObject({ code: 3, err: expect.stringContaining(`--url http://127.0.0.1:${store.port}`) });
-    expect(plain.err).toContain('(it does not speak https)');
+    expect(plain.err).toContain('(the server does not use HTTPS)');
     expect(plain.err).not.toMatch(/ssl/i);
     await store.close();
     const nobody = await run(['status', '--url', `127.0.0.1:${port}`]);
@@ -501,13 +506,13 @@ describe('start', () => {
     let text = '';
     for (let line = await node.line(); line !== undefined; line = await node.line()) {
       text += `${line}\n`;
-      if (line.includes('join it')) break;
+      if (line.includes('to join')) break;
     }
     expect(text).toMatch(/node +ann \([0-9a-f]{32}\)/);
     expect(text).toContain(dir);
     const [, url = ''] = /listening +(http:\/\/127\.0\.0\.1:\d+)/.exec(text) ?? [];
     expect(text).toMatch(
-      new RegExp(`join it +node .*hearsay.js start --dir \\./\\.hearsay-\\d+ --port \\d+ --join ${url}\n`),
+      new RegExp(`to join +node .*hearsay.js start --dir \\./\\.hearsay-\\d+ --port \\d+ --join ${url}\n`),
     );
     expect((await run(['status', '--url', url])).code).toBe(0);
   });
@@ -632,10 +637,12 @@ describe('start', () => {
         acknowledged.push(`k${i}`);
       expect(acknowledged.length).toBeGreaterThan(0);
       expect((await run(['get', 'k0', '--url', node.url])).out).toBe(`${'x'.repeat(90_000)}\n`);
-      expect((await run(['status', '--url', node.url])).out).toMatch(/^! it has failed: .*\[StorageFailed\]$/m);
+      expect((await run(['status', '--url', node.url])).out).toMatch(
+        /^! The node has failed \[StorageFailed\]: The store in .*$/m,
+      );
       expect((await fetch(`${node.url}/readyz`)).status).toBe(503);
       const { err } = await node.stop();
-      expect(err).toMatch(/^error: The store in .* failed .*\[StorageFailed\]\nUntil this node is started again/m);
+      expect(err).toMatch(/^error: The store in .* failed .*\[StorageFailed\]\nUntil it is restarted/m);
       const again = await start('--dir', dir);
       expect((await run(['ls', '--keys', '--all', '--url', again.url])).out.split('\n')).toEqual(
         expect.arrayContaining(acknowledged),
@@ -670,8 +677,8 @@ describe('start', () => {
     nodes.push(first);
     const text = await introductionOf(first);
     const [, key = '', url = ''] =
-      /join it +HEARSAY_KEY=(hk1_\S+) node .*hearsay.js start --host 0\.0\.0\.0 --join (http:\S+)\n/.exec(text) ?? [];
-    expect(text).toContain('ready      it waits for nobody');
+      /to join +HEARSAY_KEY=(hk1_\S+) node .*hearsay.js start --host 0\.0\.0\.0 --join (http:\S+)\n/.exec(text) ?? [];
+    expect(text).toContain('ready      not waiting for any peer');
     if (process.platform !== 'win32') expect(statSync(join(dir, 'cluster.key')).mode & 0o777).toBe(0o600);
 
     const other = newDir();
@@ -686,8 +693,8 @@ describe('start', () => {
     expect(JSON.parse((await again.line()) ?? '')).toMatchObject({ event: 'ready', peers: ['ann'] });
     const stranger = await startNode(['--dir', newDir(), '--join', url]);
     nodes.push(stranger);
-    expect(await first.errorLine('KeyUnexpected')).toContain('start that one with the key');
-    expect(await stranger.errorLine('not ready')).toContain('start this one with the key');
+    expect(await first.errorLine('KeyUnexpected')).toContain('Start it with the key');
+    expect(await stranger.errorLine('not ready')).toContain('Start this node with the key');
     expect((await run(['status', '--url', stranger.url])).out).toContain('none connected');
     await first.stop();
     // The founder waits for nobody it does not know of, and for those it does.
@@ -696,7 +703,7 @@ describe('start', () => {
     const later = await introductionOf(founder);
     expect(later).not.toContain(key);
     expect(later).toContain(`--key-file ${join(dir, 'cluster.key')} --join`);
-    expect(later).toContain('connected with bob');
+    expect(later).toContain('connected to bob');
   });
 
   test('--connections: more peers than that are turned away', async () => {
@@ -717,7 +724,7 @@ describe('start', () => {
       nodes.push(first);
       const text = await introductionOf(first);
       const [, key = ''] =
-        /join it +HEARSAY_KEY=(hk1_\S+) node .*hearsay.js start --lan-port \d+ --lan\n/.exec(text) ?? [];
+        /to join +HEARSAY_KEY=(hk1_\S+) node .*hearsay.js start --lan-port \d+ --lan\n/.exec(text) ?? [];
       expect(key).not.toBe('');
 
       const second = await startNode([...lan, '--dir', newDir(), '--name', 'bob'], { env: { HEARSAY_KEY: key } });
@@ -742,7 +749,7 @@ describe('start', () => {
     const args = ['--dir', dir, '--join', ann.url];
     const wrong = await startNode(args, { env: { HEARSAY_KEY: generateKey().text() } });
     nodes.push(wrong);
-    expect(await wrong.errorLine('not ready')).toContain('compare the keys');
+    expect(await wrong.errorLine('not ready')).toContain('Compare the keys');
     await wrong.stop();
     expect(existsSync(join(dir, 'cluster.key'))).toBe(false);
     const { key } = JSON.parse((await run(['invite', '--json', '--url', ann.url])).out) as { key: string };
@@ -766,7 +773,7 @@ describe('start', () => {
     // As a service is started again and again, by the same words.
     const cem = new Running([...args, '--port', '0', '--new'], { env: { HEARSAY_KEY: given } });
     nodes.push(cem);
-    expect(await introductionOf(cem)).toContain('a new one');
+    expect(await introductionOf(cem)).toMatch(/^ +cluster +new$/m);
     // Neither its key nor that of one that runs is taken away.
     expect((await run(founding)).err).toContain('[StorageLocked]');
     await cem.stop();

@@ -61,9 +61,9 @@ test(
     const many = Array.from({ length: 1_200 }, (_, i) => `{"key":"k${i}","type":"register","value":"Zürich"}`);
     const large = '{"key":"tweet","type":"register","value":{"id":1541815603606036481}}';
     const cases: [bytes: Buffer, code: string, told: string[]][] = [
-      [Buffer.from(LINES.join('\n'), 'latin1'), 'InvalidText', ['line 2', 'UTF-8']],
-      [Buffer.from([...many, large].join('\n')), 'InvalidValue', ['line 1201', '{"$bigint": "1541815603606036481"}']],
-      [Buffer.concat([Buffer.from(`${many.join('\n')}\n`), Buffer.of(0xfc)]), 'InvalidText', ['line 1201']],
+      [Buffer.from(LINES.join('\n'), 'latin1'), 'InvalidText', ['Line 2', 'UTF-8']],
+      [Buffer.from([...many, large].join('\n')), 'InvalidValue', ['Line 1201', '{"$bigint": "1541815603606036481"}']],
+      [Buffer.concat([Buffer.from(`${many.join('\n')}\n`), Buffer.of(0xfc)]), 'InvalidText', ['Line 1201']],
     ];
     for (const [bytes, code, told] of cases) {
       const { code: exitCode, err } = await importing(bytes);
@@ -82,11 +82,11 @@ test(
 test('what is no line of an export is told apart, with what one looks like', async () => {
   const { importing } = await node();
   const cases = [
-    ['[{"key":"a","type":"register","value":1}]', 'it is no JSON object'],
-    ['"{""key"":""a""}"', 'it is no JSON object'],
-    ['{"export":"1"}', 'which version'],
-    ['{"export":2}', 'a newer version'],
-    ['{"name":"a"}', 'it has no key'],
+    ['[{"key":"a","type":"register","value":1}]', 'is not a JSON object'],
+    ['"{""key"":""a""}"', 'is not a JSON object'],
+    ['{"export":"1"}', 'without a valid version'],
+    ['{"export":2}', 'A newer version'],
+    ['{"name":"a"}', 'has no "key" field'],
   ];
   for (const [line = '', told] of cases) {
     const { code, err } = await importing(line);
@@ -109,7 +109,7 @@ test('a last line that is wrong is no JSON, as one before it is, and was not cut
       expect({ line, code, err }).toEqual({
         line,
         code: 1,
-        err: expect.stringMatching(/line 1 .*it is no JSON object/),
+        err: expect.stringMatching(/Line 1 is not a JSON object/),
       });
     }
   }
@@ -128,7 +128,7 @@ test(
       const cut = await importing(whole.subarray(0, length));
       expect(cut).toMatchObject({
         code: 1,
-        err: expect.stringMatching(/ends in the middle of line 651: it was cut off/),
+        err: expect.stringMatching(/truncated in the middle of line 651\./),
       });
       expect([...store.keys()]).toHaveLength(650);
       for (const key of store.keys()) void store.delete(key);
@@ -137,13 +137,13 @@ test(
     const ends = ['{"key":"a\\', '{"key":"a","value":tr', '{"key":"a","value":-', '{"key":"a","value":[1,', '{'];
     // The last one is of a disk that lost its power.
     for (const end of [...ends, '{"key":"a\0\0\0'])
-      expect((await importing(end)).err).toContain('ends in the middle of line 1');
+      expect((await importing(end)).err).toContain('truncated in the middle of line 1');
     const lacking = await importing(`${many.slice(0, 5).join('\n')}\n{"end":700}\n`);
-    expect(lacking).toMatchObject({ code: 0, err: expect.stringContaining('lacks some of its lines') });
+    expect(lacking).toMatchObject({ code: 0, err: expect.stringContaining('counts a different number of items') });
     const wrong = await importing(`${many[6]}\nnonsense\n${many[7]}\n`);
     expect(wrong).toMatchObject({
       code: 1,
-      err: expect.stringMatching(/first 1 lines are imported.*line 2 is no line/s),
+      err: expect.stringMatching(/first 1 lines were imported.*Line 2 is not a JSON object/s),
     });
     expect(store.has('k6') && !store.has('k7')).toBe(true);
     expect((await importing('{"key":"f","type":"flag","value":false}')).err).toContain('[InvalidItem]');

@@ -98,21 +98,21 @@ test('a command that writes beside another type says so, and what was probably m
     [['set', 'visits', '10'], []],
     [
       ['incr', 'visits'],
-      ['visits also has a register', 'hearsay incr visits 10', 'hearsay del visits --type register'],
+      ['visits also holds a register', 'hearsay incr visits 10', 'hearsay del visits --type register'],
     ],
     [
       ['set', 'visits', '5'],
-      ['also has a counter', 'hearsay incr visits 4'],
+      ['also holds a counter', 'hearsay incr visits 4'],
     ],
     [
       ['add', 'visits', 'x'],
-      ['also has a counter', 'also has a register'],
+      ['also holds a counter', 'also holds a register'],
     ],
     [['set', 'user 1', '{"name":"Ann"}'], []],
-    [['set', 'user 1', 'Bob', '--field', 'name'], ["'user 1' also has a register"]],
-    [['incr', 'user 1', '--field', 'name'], ["'user 1' --field name also has a register"]],
+    [['set', 'user 1', 'Bob', '--field', 'name'], ["'user 1' also holds a register"]],
+    [['incr', 'user 1', '--field', 'name'], ["'user 1' --field name also holds a register"]],
     [['enable', 'dark'], []],
-    [['disable', 'dark', '--type', 'flag-disable-wins'], ['also has a flag,']],
+    [['disable', 'dark', '--type', 'flag-disable-wins'], ['also holds a flag,']],
     [['incr', 'visits', '--json'], []],
   ];
   for (const [args, told] of cases) {
@@ -139,7 +139,10 @@ test('who asks with a wildcard is told of prefixes, where nothing was found', as
   await store.register('user:1').set(1);
   for (const args of [['ls'], ['export'], ['get'], ['del'], ['find', '--prefix']]) {
     const { err } = await hearsay([...args, 'user:*']);
-    expect({ args, err }).toEqual({ args, err: expect.stringMatching(/no wildcards.*: hearsay .* ?user:\n$/) });
+    expect({ args, err }).toEqual({
+      args,
+      err: expect.stringMatching(/Wildcards are not supported.*: hearsay .* ?user:\n$/),
+    });
   }
   await store.register('user:*').set(1);
   expect(await hearsay(['ls', 'user:*'])).toMatchObject({ out: 'user:*\tregister\t1\n', err: '' });

@@ -129,7 +129,7 @@ describe('the command line', { timeout: 60_000 }, () => {
 
   test('gives no advice that deletes a document', async () => {
     const { err } = await hearsay('set all x');
-    expect(err).toContain('all also has a document');
+    expect(err).toContain('all also holds a document');
     expect(err.match(/hearsay del .*/g)).toEqual(['hearsay del all --field NAME', 'hearsay del all --type list']);
     await hearsay('del all --type list');
     expect([store.list('all').length, chunksAt('all')]).toEqual([0, 1]);

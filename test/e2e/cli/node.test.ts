@@ -56,7 +56,7 @@ test(
     ]) {
       const { code, err } = await run(args, { env, input });
       expect(code).toBe(0);
-      expect(err.match(/^warning: this node was removed from its cluster.*--rejoin$/gm)).toHaveLength(1);
+      expect(err.match(/^warning: This node was removed from its cluster.*--rejoin\.$/gm)).toHaveLength(1);
     }
     expect(await run(['get', 'a'], { env })).toMatchObject({ out: '2\n', err: '' });
   },
@@ -83,7 +83,7 @@ describe('import', () => {
       const store = await listening();
       const outcome = await run(['import', '-', '--url', urlOf(store), ...options], { input: `${lines.join('\n')}\n` });
       expect(outcome.code).toBe(code);
-      expect(/the export is truncated.*\[InvalidItem\]/.test(outcome.err)).toBe(code === 1);
+      expect(/The export is truncated.*\[InvalidItem\]/.test(outcome.err)).toBe(code === 1);
       expect(store.register('a').get()).toEqual({ end: 1 });
     },
     LONG_MS,
