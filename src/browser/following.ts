@@ -1,13 +1,15 @@
 /**
- * A follower tab. It reads a copy of the store (mirror.ts) overlaid with its own pending writes, and sends those writes
- * to the leader tab. So reads are synchronous here too, and show a write immediately.
+ * A follower tab: one that does not have the store open itself. It sends its writes to the leader tab. It reads from a
+ * copy of the store (mirror.ts), with its own pending writes laid on top. So reads are synchronous, as in the leader,
+ * and show a write immediately.
  *
  *     write ─▶ pending, visible here ─▶ leader ─▶ durable, in the mirror with its progress mark ─▶ no longer pending
  *                                         └─ replies ─▶ the write resolves
  *
- * When the leader changes, the tab resends everything unanswered. The progress marks (leading.ts) prevent a write from
- * being applied twice. The same happens when this tab becomes the leader: it reads the copy until everything is
- * answered, and then this class is idle until another tab leads.
+ * When the leader changes, the tab resends all unanswered writes and calls. No write is applied twice, because the
+ * store keeps a *progress mark* for each tab: the number of its last applied write (leading.ts). If the new leader is
+ * this tab itself, the tab resends in the same way, and keeps reading from the copy until everything is answered. This
+ * class is then idle until another tab leads.
  *
  * Invariant: reads show a state that was durable at some moment, plus this tab's own writes in order.
  */

@@ -1,7 +1,7 @@
 /**
- * An intent is the serialisable form of an edit, for sending to another tab. An edit is a function, and the leader
- * evaluates it against the store's current state. So concurrent additions to a counter from two tabs behave like two
- * additions in one program.
+ * An edit is a function, so it cannot be sent to another tab. An *intent* is its serialisable form, such as "add 1 to
+ * this counter". The leader tab turns the intent back into an edit and evaluates that against the store's current
+ * state. So concurrent additions to a counter from two tabs behave like two additions in one program.
  */
 import type { Actor } from '../../crdts/dot.ts';
 import type { Edit } from '../../crdts/engine.ts';

@@ -1,9 +1,9 @@
 /**
- * The leader tab. It has the store open and executes the requests of the other tabs. For each tab it stores a *progress
- * mark*: the number of that tab's last applied write.
+ * The leader tab. It has the store open and executes the requests of the other tabs. Each tab numbers its writes, and
+ * the leader stores a *progress mark* for each tab: the number of that tab's last applied write.
  *
  * Invariant: a tab's write and its progress mark become durable together. So the next leader knows which writes have
- * been applied, and a resent order has no effect.
+ * been applied, and a write that a tab sends again is not applied twice.
  */
 import type { Clock } from '../../crdts/clock.ts';
 import type { Dot } from '../../crdts/dot.ts';

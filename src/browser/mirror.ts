@@ -1,6 +1,7 @@
 /**
- * A read-only copy of a store that another tab writes. It is loaded from IndexedDB once, and then updated with the
- * frames that the leader broadcasts. Missing frames are read from the database, so a lost frame costs only one read.
+ * A read-only copy of a store that another tab, the leader, writes. It is loaded from IndexedDB once. After that, the
+ * leader broadcasts each commit as a numbered *frame* of changes, and the mirror applies it. If a broadcast is lost,
+ * the mirror reads that frame from the database, so the loss costs just one read.
  *
  * Invariant: the mirror shows the complete state of the store after some durable commit.
  */

@@ -1,4 +1,7 @@
-/** The host of a page's handles. It forwards every call to the store's current location (tab-coordinator.ts). */
+/**
+ * The object through which a page's handles read and write. It forwards every call to wherever the store is open at the
+ * moment: this tab or another one (tab-coordinator.ts).
+ */
 import type { Edit } from '../../crdts/engine.ts';
 import { HearsayError } from '../../crdts/error.ts';
 import type { Lists } from '../../crdts/list-counts.ts';

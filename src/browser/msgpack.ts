@@ -1,8 +1,10 @@
 /**
- * The subset of msgpackr that protocol messages need (protocol/codec.ts): tuples of numbers, text and byte strings. The
- * browser build substitutes it for the package, at a tenth of the size. It produces the same bytes.
+ * The subset of the msgpackr package that protocol messages need (protocol/codec.ts): tuples of numbers, text and byte
+ * strings. The browser build uses this file instead of the package. It is a tenth of the size and produces the same
+ * bytes.
  *
- * Invariant: it reads only input that `checkFlat` has accepted, so no length points outside the message.
+ * Invariant: all input has already passed `checkFlat` (protocol/codec.ts), so no length field points outside the
+ * message.
  */
 import { decodeUtf8 } from '../../crdts/bytes.ts';
 

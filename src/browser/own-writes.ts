@@ -1,10 +1,10 @@
 /**
- * The leader tab's own writes. Its store applies them immediately, but another tab may take the store at any moment. So
- * each write is kept until it is durable. If the store is taken first, the write is sent to the next leader,
- * transparently to the caller.
+ * The leader tab's own writes. The leader applies them to the store immediately, but another tab may take over the
+ * store before they are durable. So each write is numbered and kept until it is durable. If the store is taken before
+ * then, the write is sent to the next leader, and the caller notices nothing.
  *
- *     write ─▶ the local store ─▶ durable, with its progress mark: forgotten
- *                    └─ the store is taken ─▶ an order with the same number (following.ts)
+ *     write ─▶ the local store ─▶ durable, and its number recorded as applied (leading.ts) ─▶ no longer kept
+ *                    └─ the store is taken ─▶ sent to the next leader under the same number (following.ts)
  *
  * Invariant: no write is rejected because the leader changed, and none is applied twice.
  */

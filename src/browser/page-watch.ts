@@ -1,7 +1,7 @@
 /**
- * A watch that survives a change of leader tab. It resumes after the last item that it delivered. If it was in the
- * middle of a listing, it restarts the listing: a key missing from a listing counts as deleted, so a listing must be
- * complete.
+ * A watch that survives a change of leader tab. After the change, it resumes behind the last item that it delivered.
+ * The exception is a *listing*, in which a watch reports all existing keys. An interrupted listing starts again from
+ * the beginning, because the app treats any key that a listing omits as deleted.
  */
 import { HearsayError } from '../../crdts/error.ts';
 import type { Watch, WatchItem, WatchOptions } from '../store/watch.ts';

@@ -1,11 +1,13 @@
 /**
- * The cryptographic primitives (auth/primitives.ts) for browsers, in plain JavaScript. Pages served over plain HTTP
- * from another machine have no `crypto.subtle`. All pages have `crypto.getRandomValues`.
+ * The cryptographic primitives (auth/primitives.ts) for browsers. They use plain JavaScript libraries, because pages
+ * served over plain HTTP from another machine have no `crypto.subtle`. Random bytes come from `crypto.getRandomValues`,
+ * which all pages have.
  *
  * The libraries are bundled into the published package, so users need not install them.
  *
- * X25519 is built from the library's Montgomery ladder and the constants of RFC 7748, because the ready-made export
- * pulls in Ed25519, which is 7 kB gzipped. Each handshake computes two ladders, which takes a few ms in total.
+ * The library's ready-made X25519 export would pull in Ed25519, which is 7 kB gzipped. So this file builds X25519 from
+ * the library's Montgomery ladder (its scalar multiplication) and the constants of RFC 7748. Each handshake runs the
+ * ladder twice, which takes a few ms in total.
  *
  * Known limit: JavaScript's bigints are not constant-time. A timing attack could leak the ephemeral key of one
  * handshake.

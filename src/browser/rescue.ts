@@ -1,17 +1,22 @@
 /**
- * Saves the writes of a page that is closed before they are durable.
+ * Saves the writes that are not yet durable when a page is closed.
  *
- * A page that is unloading gets no further task, so neither a group commit nor a message to another tab is certain to
- * happen. Committing the IndexedDB transaction early is not an option: it must be able to abort when another tab has
- * taken the store. So the tab copies its pending writes to `localStorage`, which is synchronous. The leader tab, now or
- * at the next visit, applies the copy and removes it.
+ * The browser runs no further tasks for a page that is unloading, so neither a group commit nor a message to another
+ * tab is certain to happen. Committing the IndexedDB transaction early is not an option either, because the transaction
+ * must still be able to abort if another tab has taken the store. So the tab copies its pending writes to
+ * `localStorage`, which is synchronous.
  *
- *     pagehide, hidden, beforeunload, freeze ─▶ copy ─┬─ the page survives, the writes become durable ─▶ it removes the copy
- *     a write in such a handler, or in a microtask ─┘ └─ the page is gone ─▶ the leader applies and removes the copy
+ * The tab makes the copy on `pagehide`, `beforeunload` and `freeze`, and when it is hidden. It copies again if the app
+ * writes in a handler of such an event, or in a microtask after one. Then one of two things happens:
  *
- * Invariant: a copy holds the numbered orders of one tab, so the progress marks (leading.ts) prevent applying any of
- * them twice.
- * Known limit: `localStorage` holds about 5 MB per site. If the writes do not fit, only the oldest are copied.
+ * - The page survives. It removes the copy once the writes are durable.
+ * - The page is gone. The leader tab, now or at the next visit, applies the copy and removes it.
+ *
+ * Invariant: no write is applied twice. A copy holds the numbered writes of one tab, and the store records the number
+ * of each tab's last applied write (leading.ts).
+ *
+ * Known limit: `localStorage` holds about 5 MB per site. If the writes do not all fit, the oldest are copied and the
+ * rest are left out.
  */
 import { fromByteString, toByteString } from '../../crdts/bytes.ts';
 import type { Birth } from '../storage/indexeddb/indexeddb-frames.ts';

@@ -1,5 +1,6 @@
 /**
- * Tracks which tab has the store, and moves the store between two states while the app keeps using it.
+ * Tracks which tab has the store open. From this tab's point of view, the store is in one of two locations, and it can
+ * move between them while the app keeps using it:
  *
  *     here       this tab is the leader and has the store open (leading.ts)
  *     elsewhere  another tab is the leader; this tab reads a copy and sends its writes there (following.ts)

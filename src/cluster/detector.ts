@@ -1,32 +1,35 @@
 /**
- * The failure detector decides which peers are alive, from this node's point of view, and records why.
+ * The failure detector decides which peers are alive, from this node's point of view, and records why. It rates a
+ * peer's silence with a number, φ, which grows as the silence becomes less likely for a healthy peer (phi.ts).
  *
  *              φ >= 8                    10 s more, and evidence
  *     alive ───────────▶ suspect ─────────────────────────────▶ down
  *       ▲                   │                                    │
  *       └───────────────────┴──── any sign of life ──────────────┘
  *
- * There are two levels because mistakes have different costs. *Suspect* only affects routing (other members are asked
- * first) and may occasionally be wrong. *Down* makes other members take over the peer's duties, so a pause must not
- * cause it. Neither state removes a member; only an operator does that.
+ * There are two levels because mistakes have different costs. *Suspect* merely affects routing (other members are asked
+ * first), so it may occasionally be wrong. *Down* makes other members take over the peer's duties, so a peer that has
+ * just paused must not be marked down. Neither state removes a member; only an operator does that.
  *
- * Peers send direct heartbeats once a second. Any message is a sign of life, but only heartbeats are used to estimate
- * the interval. phi.ts turns a silence into φ. *Down* requires one of two kinds of evidence:
- * - Two other members that are not suspect themselves also suspect the peer. Heartbeats carry the sender's suspects.
+ * Peers send each other heartbeats directly, once a second. Any message is a sign of life, but only heartbeats are used
+ * to estimate the usual interval. *Down* requires one of two kinds of evidence:
+ * - Two other members also suspect the peer, and are not suspect themselves. Each heartbeat lists whom its sender
+ *   suspects.
  * - Three dials have failed since the peer's last sign of life, and no other member reports hearing it. Having no
- *   address counts as a failed dial. A link that fails in one direction, or between only two nodes, therefore leaves
- *   the peer *suspect*, because others still reach it.
+ *   address to dial counts as a failed dial. If a link fails in one direction, or between just two nodes, others still
+ *   hear the peer, so this condition is not met and the peer stays *suspect*.
  *
- * This node's own stalls must not count against its peers. The detector measures *awake* time, which is monotonic time
- * minus this node's pauses:
- * - Lag. A tick is due every half interval. The time from then until the next call (a tick or a message) is a local
- *   pause. It does not count toward any peer's silence or heartbeat interval.
- * - A tick that notices a pause evaluates no peer, and neither does any tick in the next tenth of an interval. Messages
- *   that arrived during the pause are still unread in the sockets.
+ * This node's own stalls must not count against its peers. The detector therefore measures *awake* time, which is
+ * monotonic time minus this node's pauses:
+ * - Lag. A call to `tick` is due every half heartbeat interval. If it is late, the time from when it was due until the
+ *   detector is next called (for a tick or a message) is a local pause. It does not count toward any peer's silence or
+ *   heartbeat interval.
+ * - Unread messages. Messages that arrived during a pause are still waiting in the sockets. So a tick that notices a
+ *   pause evaluates no peer, and neither does any tick in the next tenth of an interval.
  * - Sleep. The node has slept if it paused for 5 s or more, or if the wall clock jumped ahead of the monotonic clock
  *   (which stops while Linux sleeps). Peers that are not already down then count as just heard, and get a few seconds
- *   of grace to reconnect. Setting the wall clock forward looks the same, so a silent peer gets this grace at most
- *   three times in a row.
+ *   of grace to reconnect. Setting the wall clock forward looks the same as sleep and could excuse a dead peer again
+ *   and again, so a silent peer gets this grace at most three times in a row.
  *
  * Example with 1 s heartbeats, where b crashes at 0.0 and its last heartbeat arrived at −0.3:
  *
@@ -34,15 +37,16 @@
  *      5.0   heartbeats from c and d also list b
  *     14.1   down, "no sign of life for 14.4 s (φ 453.8); 3 of 3 others confirm; 14 failed dials"
  *
- * Other modules send heartbeats, dial (a suspect should be redialled even if it has a link) and track membership. The
- * detector ignores peers that were not passed to `watch`, so the number of members bounds its memory.
+ * Sending heartbeats, dialling and tracking membership are left to other modules. They should redial a suspect even if
+ * it has a link. The detector ignores peers that were not passed to `watch`, so the number of members bounds its
+ * memory.
  *
  * Sources: Hayashibara et al., *The φ accrual failure detector* (2004); Dadgar, Phillips, Currey, *Lifeguard* (2017),
  * on local health awareness.
  *
- * Limitations: a node whose ticks are all more than a quarter of an interval late never suspects a peer, though other
- * nodes do. Members must agree on the heartbeat interval: one whose heartbeats are more than interval + pause apart is
- * suspected repeatedly.
+ * Limitations: if all of a node's ticks are more than a quarter of an interval late, each counts as a pause. That node
+ * then never suspects a peer, though other nodes do. Members must also agree on the heartbeat interval: a member is
+ * suspected repeatedly if its heartbeats are further apart than the others' `heartbeatS` + `pauseS`.
  */
 import type { Now, PeerState } from '../protocol/terms.ts';
 import { HearsayError } from '../../crdts/error.ts';

@@ -1,28 +1,39 @@
 /**
- * Authorisation for leaves: what a member sends to a leaf, accepts from it, and trusts in its claims.
+ * Authorisation for leaves: what a member sends to a leaf, what it accepts from one, and which of a leaf's claims it
+ * believes. A *grant* is what the leaf's token allows: an access mode and a list of key prefixes.
  *
- * A leaf holds only a token and is untrusted. Some invalid input would do wide harm. A `complete` for another node's
- * actor makes a member believe it has events that it never received. A GC watermark that is too high forces full
- * anti-entropy rounds. A node record with a member's id gets that member's links refused. A member therefore accepts
- * only the following from a leaf:
+ * A leaf has a token but not the cluster key, and is not trusted. Unchecked, its input could do wide harm:
+ *
+ * - A `complete` message that covers another node's actor makes the member believe it has events that it never
+ *   received.
+ * - A GC watermark says how far an actor's tombstones may have been dropped. One that is too high forces full
+ *   anti-entropy rounds, the slow kind that lists every value that still exists.
+ * - A *node record* is a node's entry in the membership table. A forged one with a member's id makes others refuse that
+ *   member's links.
+ *
+ * A member therefore accepts only the following from a leaf:
  *
  * - Records under the token's prefixes, if the token allows writing.
  * - The leaf's own node record, which must declare it a leaf and list no other node's actor.
- * - Records of its own operation ids, if it may write. A leaf knows nothing of other nodes' operations, so its clock
- *   removes none of them, and its own ids apply only on that leaf.
- * - `complete` messages and GC watermarks for its own actors, as listed in its node record.
- * - `alive` claims for those same paths. Claims about other paths are ignored: a leaf's clock is accurate only for its
- *   prefixes, so even an honest leaf cannot know what to omit.
+ * - The records of the leaf's own operation ids (which make retries idempotent), if it may write. A leaf never receives
+ *   the operation records of other nodes. Their absence on the leaf is therefore not taken as a delete, and a leaf's
+ *   operation ids apply only on that leaf.
+ * - `complete` messages and GC watermarks for the leaf's own actors, as listed in its node record.
+ * - `alive` messages, which list the values that still exist, for the leaf's node record and the keys that it may
+ *   write. What they imply about other paths is ignored: a leaf's clock is accurate only for its prefixes, so even an
+ *   honest leaf cannot know what to omit.
  *
- * A leaf receives the records under its prefixes, the node and removal records of members, and its own node record. It
- * receives nothing about other leaves, because every visit to a web page can create one.
+ * Any other input closes the link with `NotPermitted`.
  *
- * Any other input closes the link with `NotPermitted`. In a cluster without a key, a leaf has no token and gets the
- * widest grant.
+ * A leaf receives the records under its prefixes, the node records of members, the records of members' removals, and
+ * its own node record. It receives nothing about other leaves, because there can be very many: every visit to a web
+ * page can create one.
  *
- * Limitation: a leaf forwards other nodes' writes under its prefixes, because it may hold the last copy. A malicious
- * leaf can therefore attach different contents to a dot that a member has not received yet. That member then never gets
- * the real event.
+ * In a cluster without a key, a leaf has no token and gets the widest grant.
+ *
+ * Limitation: a leaf is allowed to forward other nodes' writes under its prefixes, because it may hold the last copy. A
+ * malicious leaf can therefore send forged contents under a dot that a member has not received yet. The member adds
+ * that dot to its clock, and so never gets the real event.
  */
 import type { Role } from '../protocol/terms.ts';
 import { Clock, type DotSet } from '../../crdts/clock.ts';

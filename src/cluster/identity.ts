@@ -1,15 +1,19 @@
 /**
- * Identity: this node's id and cluster, and the node behind each actor.
+ * Identity: this node's id, its cluster, and which node each actor belongs to.
  *
  * Every run of a process writes under a new random actor, so that a restored backup, a cloned directory or a truncated
- * log cannot reuse a dot. The mapping from actors to nodes is replicated data. Each node has one record under a system
- * path, and writes it as the first event of each new actor. The record lists the node's actors with their start times
- * and last events. From these records every replica learns the members, their addresses (src/cluster/membership.ts),
- * their display names, and which actors have ended. Old actors with no remaining data are dropped from the list, except
- * for the latest few. The removal of a node is a separate record, which any member may write and which is never undone.
+ * log cannot cause a dot to be reused. The mapping from actors to nodes is replicated like other data. Each node has
+ * one *node record*, under a system path, which lists the node's actors with their start times and last events.
+ * Whenever the node takes a new actor, that actor's first event is an update of this record. Old actors with no
+ * remaining data are dropped from the list, except for the latest few.
  *
- * A node that left, or was removed and came back under a new id, is *returning*. The cluster did not wait for it in the
- * meantime, so it must catch up with a current member before it sends anything.
+ * From the node records, every replica learns the members, their addresses (src/cluster/membership.ts), their display
+ * names, and which actors have ended. The removal of a node is stored in a separate record, which any member may write
+ * and which is never undone.
+ *
+ * A node is *returning* if it comes back after leaving, or under a new id after being removed. The cluster dropped
+ * tombstones without waiting for it, so it may have missed deletes. It must therefore catch up with a current member
+ * before it sends anything.
  */
 import { type Role, hex, unhex } from '../protocol/terms.ts';
 import { Reader, Writer } from '../../crdts/bytes.ts';

@@ -1,16 +1,20 @@
 import type { Role } from '../protocol/terms.ts';
 /**
- * The membership table: one entry per node, and the rule for merging two versions of an entry.
+ * The membership table: one entry per node, and the rule for merging two versions of an entry. An entry's status moves
+ * through these stages:
  *
  *     joining ──caught up with a member──▶ up ──▶ leaving ──others have its events──▶ left
  *        │                                  │         │                                │
  *        └──────────────────────────────────┴─────────┴────────────────────────────────┴──an operator──▶ removed
  *
- * Only the node that owns an entry increments its *incarnation*, so the higher incarnation is newer. A node that finds
- * a wrong entry for itself (after a restore, or from a copied directory) refutes it with a higher incarnation. Within
- * an incarnation, the later status wins. Only an operator sets `removed`, and it is final for that node id: a node that
- * returns takes a new id. No node is removed for being unreachable. *Down* is a temporary, local judgement of each
- * node's failure detector and is not in this table.
+ * Each entry has a version number, its *incarnation*, which no node increments except the one that the entry describes.
+ * In a merge, the higher incarnation wins. If the incarnations are equal, the status that comes later in the diagram
+ * wins. A node that finds a wrong entry for itself (after a restore, or from a copied directory) *refutes* it: it
+ * writes the right entry with a higher incarnation.
+ *
+ * Only an operator sets `removed`, and it is final for that node id, whatever the incarnation: a node that returns
+ * takes a new id. No node is removed for being unreachable. *Down* is a temporary, local judgement of each node's
+ * failure detector and is not in this table.
  *
  * The table is replicated as ordinary records at system paths (src/cluster/identity.ts). It therefore needs no separate
  * gossip, survives restarts, and is as current as the rest of the data.

@@ -1,31 +1,33 @@
 /**
- * φ measures how suspicious a silence is: −log10 of the probability that a healthy peer's next heartbeat comes even
- * later.
+ * φ measures how suspicious a peer's silence is. It is −log10 of the probability that a healthy peer would stay silent
+ * for even longer.
  *
- * A fixed timeout gives a yes-or-no answer and must suit the worst link. φ adapts to each peer's heartbeat intervals.
- * If the intervals are normally distributed, a threshold of φ = 1 is wrong once in 10 heartbeats, and φ = 8 once in
- * 10^8.
+ * A fixed timeout gives a yes-or-no answer and must suit the worst link. φ instead adapts to each peer, using the mean
+ * and deviation of a *window* of that peer's recent heartbeat intervals. If the intervals are normally distributed,
+ * suspecting a peer at φ = 1 is wrong once in 10 heartbeats, and at φ = 8 once in 10^8. A configured *acceptable pause*
+ * is added to the mean, as extra silence that counts as normal.
  *
  *     heartbeats every 1.0 s, deviation 0.25 s, acceptable pause 2 s:
  *     silence  1.0 s   2.0 s    3.0 s   3.5 s   4.0 s   4.4 s   10 s
  *     φ        0.0     0.00001  0.3     1.6     4.5     8.0     172
  *
- * The window has four safeguards that differ from the paper and from Akka:
- * - The mean never drops below the configured interval, nor the deviation below its minimum. Nothing that a peer sends
- *   can make it suspect sooner than the options specify.
+ * The window has four safeguards that differ from the original paper and from Akka's implementation (see Sources):
+ * - The mean never drops below the configured interval, nor the deviation below its configured minimum. So whatever a
+ *   peer sends, it is not suspected sooner than the options specify.
  * - A burst counts as one arrival. TCP holds heartbeats back while it retransmits a segment, then delivers them
  *   together. Counting those zero intervals would lower the mean and distort the deviation, so intervals below a
  *   quarter of the configured one are ignored.
- * - A long interval is capped at the configured interval plus the acceptable pause. Otherwise a one-minute silence
- *   would delay detection by about as long for the next 200 heartbeats, and omitting it would lower the mean. The time
- *   to suspicion is thus bounded, however bad the link has been.
+ * - A long interval is capped at the configured interval plus the acceptable pause. If a one-minute silence counted in
+ *   full, it would delay detection by about a minute for the next 200 heartbeats. If it were left out, the mean would
+ *   be too low. With the cap, the time to suspicion is bounded, however bad the link has been.
  * - The window starts with two estimated intervals, the mean ± the minimum deviation.
  *
- * Intervals are whole milliseconds, so their running sums and squares stay exact and never need recomputing.
+ * Intervals are whole milliseconds, so the running sums of the intervals and of their squares stay exact and never need
+ * recomputing.
  *
  * Sources: Hayashibara, Défago, Yared, Katayama, *The φ accrual failure detector* (2004), §4. The acceptable pause and
- * the initial estimate come from Akka. The normal tail uses Marsaglia, *Evaluating the normal distribution* (2004),
- * near the centre, and Laplace's continued fraction further out.
+ * the initial estimate come from Akka. The tail of the normal distribution is computed as in Marsaglia, *Evaluating the
+ * normal distribution* (2004), near the centre, and with Laplace's continued fraction further out.
  *
  * Limitation: real intervals are not normally distributed, so φ ranks silences correctly but is not a true probability.
  * docs/internals/FAILURE-DETECTION.md covers the errors seen in practice.

@@ -1,11 +1,13 @@
 /**
- * The cluster's token records: the revoked tokens, and a list of created tokens for operators.
+ * What the cluster stores about access tokens: which tokens are revoked, and a list of the created tokens for operators
+ * to read.
  *
- * Members verify a token without any stored state (src/auth/token.ts), so only these two kinds of system record are
- * needed. They replicate to all members and to no leaf, and contain no secrets. A revocation spreads like any other
- * write: a partitioned member accepts the token until the revocation reaches it.
+ * Nothing else needs storing, because a member can verify a token without looking it up (src/auth/token.ts). Both kinds
+ * of record are system records that replicate to all members and to no leaf, and they contain no secrets. A revocation
+ * spreads like any other write, so a partitioned member accepts the token until the revocation reaches it.
  *
- * Creating a token removes the records of long-expired ones. An expired token is refused whether or not it was revoked.
+ * Creating a token also removes the records of tokens that expired long ago, including their revocations. This is safe,
+ * because an expired token is refused in any case.
  */
 import type { Edit, Engine } from '../../crdts/engine.ts';
 import { HearsayError } from '../../crdts/error.ts';

@@ -13,11 +13,12 @@ export type Corruption =
   | 'payload-unreadable';
 
 /**
- * Returns how the record at `path` is corrupt, or null if it is intact. Index entries that refer to it are checked
- * elsewhere. A corrupt record's contents are unknown, so a repair discards it.
+ * Returns how the record at `path` is corrupt, or null if it is intact. Index entries that refer to the record are
+ * checked elsewhere. A corrupt record's true contents are unknown, so a repair discards it.
  *
- * A dot that is in neither the clock nor the index never existed. If the index has the dot, the clock is corrupt and
- * the record is intact.
+ * If the record has a dot that the clock lacks, the dot index decides which of the two is wrong. If the index lacks the
+ * dot too, the dot never existed and the record is corrupt. If the index has it, the clock is corrupt and the record is
+ * intact.
  */
 export function corruptionOf(engine: Engine, path: Path, row: Row | null): Corruption | null {
   if (row === null) return 'record-unreadable';

@@ -1,10 +1,11 @@
 /**
- * Lists what this replica has seen and another replica, given by its clock, has not. This is the data that sync would
- * send. It walks the dot index over the difference of the two clocks, so the cost is independent of the store's size.
+ * Given another replica's clock, lists what this replica has seen and the other has not. This is the data that sync
+ * would send. It looks up the difference of the two clocks in the dot index, so the cost is independent of the store's
+ * size.
  *
- * Deletes appear as tombstones: if a path has only tombstones here, the other replica may still hold its value.
- * Garbage-collected tombstones do not appear. `mayMissDeletes` flags that case, and only comparing contents can then
- * find the difference (digests.ts).
+ * Deletes appear as tombstones: if a path has only tombstones here, the other replica may still hold its value. A
+ * delete whose tombstone has been garbage-collected does not appear. The result sets `mayMissDeletes` if there may be
+ * such deletes. The only way to find them is to compare the two replicas' contents (digests.ts).
  */
 import { Clock, dotCountOf } from '../../crdts/clock.ts';
 import type { Dot } from '../../crdts/dot.ts';

@@ -1,10 +1,13 @@
 /**
  * Compares two stores record by record. This is for replicas with equal clocks but different contents, which only disk
- * corruption or a bug can cause. Like the consistency guard (src/repair/guard.ts), it first computes sums over 256
- * buckets of paths. It then digests the live dots of each record in the buckets that differ.
+ * corruption or a bug can cause.
  *
- * It scans the whole store, a few milliseconds at a time. Records with a time to live are excluded, because replicas
- * remove them at different times.
+ * Like the consistency guard (src/repair/guard.ts), it works in two steps. It divides the paths into 256 buckets and
+ * computes a checksum for each. Then, for the buckets whose checksums differ, it computes a checksum per record, over
+ * the dots that hold a value.
+ *
+ * It scans the whole store, a few milliseconds at a time. Records with a time to live do not count towards the
+ * checksums, because replicas remove them at different times.
  */
 import { hex } from '../protocol/terms.ts';
 import { PATHS_END } from '../../crdts/engine.ts';

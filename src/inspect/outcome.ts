@@ -1,9 +1,14 @@
 /**
  * Explains, in words, how each dot of a record affects the value that is read.
  *
- * It calls the CRDT types' own read functions instead of duplicating their rules. A register's winner is the first in
- * the register's order. An add or remove is compared with what the toggle reads. A counter chain contributes what the
- * counter computes from that chain alone. test/inspect/inspect.test.ts checks every outcome against the value read.
+ * It calls the CRDT types' own read functions instead of duplicating their rules:
+ *
+ * - For a register, it sorts the values with the register's own comparison, and the first one wins.
+ * - For a flag or set element, it compares each add or remove with the result of reading the record.
+ * - For a counter, each dot holds one actor's running totals (a *chain*). Its contribution is the value that the
+ *   counter would have with that chain alone, after any resets.
+ *
+ * test/inspect/inspect.test.ts checks every outcome against the value read.
  *
  * All dots of a record are concurrent, because an event replaces the events it has seen.
  */

@@ -1,6 +1,6 @@
 /**
- * Lists the local tombstones and reset tombstones, and explains what each is waiting for. The conditions come from the
- * garbage collection rule itself (src/sync/tombstones.ts).
+ * Lists the tombstones that this replica still holds, including those left by counter resets, and explains why each
+ * cannot be dropped yet. The reasons come from the garbage collection rule itself (src/sync/tombstones.ts).
  */
 import type { Dot } from '../../crdts/dot.ts';
 import type { Wait } from '../sync/tombstones.ts';

@@ -1,22 +1,22 @@
 /**
  * Verification reads the whole store and cross-checks its parts. It changes nothing.
  *
- * Disk corruption is silent. It is normally found by a read or by the scrub (src/repair/guard.ts), which takes hours on
- * a large store and repairs automatically. Verification reports on demand what is corrupt and what the consequences
- * are.
+ * Disk corruption is silent. It is normally found by a read or by the background scrub (src/repair/guard.ts), which
+ * takes hours on a large store and repairs automatically. Verification instead runs on demand, and reports what is
+ * corrupt and what the consequences are. It checks the following:
  *
- *     records ──▶ readable? are their dots in the clock, the dot index, the tombstone index and the expiry index?
- *        └─ sum of hashes ──▶ equal to the stored fingerprint?
- *     indexes ──▶ as many entries as the records require? if not, look up each entry to find the missing record
- *     causal contexts ──▶ is each record's context contained in the store's union of them?
+ * - Each record is readable, and its dots are in the clock and in the dot, tombstone and expiry indexes, as applicable.
+ * - The hashes of all records add up to the stored fingerprint.
+ * - Each index has as many entries as the records require. If not, each entry is looked up to find the missing record.
+ * - Each record's causal context is contained in the union of all causal contexts, which the store keeps separately.
  *
  * Invariants: it reads a snapshot, so concurrent writes do not affect it. It works in short steps, and the caller may
  * pause between any two. Its memory is bounded (`FINDINGS_MAX`).
  *
- * Limitations: a payload that was changed into another valid payload shows only in the fingerprint. One replica cannot
- * tell which record changed, but a repair with a peer can (src/repair/record-repair.ts). A dot that is in the clock but
- * in no record is assumed to be overwritten or garbage-collected. If its record vanished together with its index
- * entries, only the fingerprint shows that.
+ * Limitations: two kinds of corruption show up as a wrong fingerprint and nothing else. One is a value that was changed
+ * into another valid value. A single replica cannot tell which record changed, but a repair with a peer can
+ * (src/repair/record-repair.ts). The other is a record that vanished together with its index entries. Its dots are then
+ * in the clock but in no record, which is also true of dots that were overwritten or garbage-collected.
  */
 import { corruptionOf } from './corruption.ts';
 import { hex } from '../protocol/terms.ts';

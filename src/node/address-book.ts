@@ -2,11 +2,12 @@
  * The addresses of one other node, grouped by source and ordered for dialling.
  *
  * Addresses have three sources: the node's entry in the member list, its announcements on the LAN, and the user's
- * `--join` option. Each source has its own list, so that a wrong list cannot displace working addresses. The lists are
- * interleaved, so that a long one leaves room for the others.
+ * `--join` option. Each source has its own list, so that wrong addresses from one source cannot displace working ones
+ * from another. The dialling order takes one address from each list in turn, so that a long list does not crowd out the
+ * others.
  *
- * If a different node answers at an address, the address is skipped for a while, because addresses move (DHCP) and
- * lists go stale. It is tried again as soon as a source adds it.
+ * Addresses move (DHCP) and lists go stale, so a different node may answer at an address. That address is then skipped
+ * for a while, or until a source newly adds it to its list.
  */
 
 /** The maximum number of addresses to try per node. Any more usually belong to unreachable bridges and tunnels. */

@@ -1,11 +1,12 @@
 /**
- * Decides which nodes to connect to. Only this file changes `Target.isWanted`. neighbours.ts makes the selection among
- * the nodes that have not been given up.
+ * Decides which nodes this node *wants* a connection to. No other file changes `Target.isWanted`. This file determines
+ * which nodes are eligible, and neighbours.ts selects among them.
  *
- * The member list may contain thousands of nodes that never existed (member-list.ts). If the cluster is too large for a
- * full mesh, a doubtful member that fails `DOUBTFUL_ROUNDS` dial rounds is given up for a while. Others are tried in
- * its place, with increasing delays. This finds the few real members, and does not delay redialling a member that was
- * connected before.
+ * The member list may contain thousands of nodes that never existed (member-list.ts). A member is therefore *doubtful*
+ * if it is known only from that list and has never been linked. In a cluster too large to connect every pair of
+ * members, a doubtful member is *given up* after `DOUBTFUL_ROUNDS` failed dial rounds: it is not eligible for a while.
+ * Others are tried in its place, with increasing delays. This eventually finds the few real members, without delaying
+ * the redial of a member that was connected before.
  *
  * Invariants: a node that the user asked to join is always wanted. A leaf wants only a few members and dials no others.
  */

@@ -1,16 +1,18 @@
 /**
- * Dials targets and moves them through the phases in target.ts. mesh.ts decides which targets to dial, when a dial
- * round starts, and what happens after every address has failed.
+ * Dials *targets*, the nodes and join URLs to connect to, and moves them through the phases in target.ts. An *attempt*
+ * tries one address, and a *round* tries a target's addresses one after another. mesh.ts decides which targets to dial,
+ * how long each waits before its next round, and what happens after every address has failed.
  *
- * A round starts when the target's wait ends, and tries its addresses one at a time. The target requeues after each
- * address, so that one with many addresses does not delay the others.
+ * After each address, the target goes to the back of the queue, so that a target with many addresses does not delay the
+ * others.
  *
- * Targets with the same address share one attempt. A join URL often belongs to a member that is known from the previous
- * run. Without sharing, that member would be connected twice and would send its initial messages twice.
+ * Targets with the same address share one attempt. This is common, because a join URL often leads to a member that is
+ * also known from the previous run. Without sharing, that member would be connected twice and would send its initial
+ * messages twice.
  *
- * A dial that takes longer than `dialTimeoutMs` counts as failed for the round, so a dead address causes no further
- * delay. The link may just be slow, however. One such *late* dial per address stays open, and becomes an attempt again
- * if it is answered.
+ * A dial that takes longer than `dialTimeoutMs` counts as failed, so that a dead address does not hold up the round any
+ * longer. The network may just be slow, however. So one such *late* dial per address is left open, and if it is
+ * answered after all, it becomes an attempt again.
  *
  * Invariants: there are at most `DIALS_MAX` attempts and `DIALS_MAX` late dials, and at most one attempt per target.
  * `dialTimeoutMs` and `HELLO_TIMEOUT_MS` bound every attempt. A round tries at most `ADDRESSES_MAX` addresses, each

@@ -5,10 +5,10 @@
  *                │                  │
  *                └── the disk or the replica fails ──▶ failed       all commits at once
  *
- * The open commit collects the writes of one turn of the event loop and closes when the turn ends. While `COMMITS_MAX`
- * commits are in flight, it stays open and grows. The disk therefore sets the pace, and 256 waiting writers share each
- * fsync. During a long turn, the commit closes early if the disk is idle, so that the CPU and the disk do not wait for
- * each other.
+ * The open commit collects the writes of one turn of the event loop and closes when the turn ends. But if `COMMITS_MAX`
+ * commits are already in flight, the open one stays open and keeps growing. So the slower the disk, the more writes
+ * share a commit: 256 waiting writers can share one fsync. During a long turn, the open commit closes early if the disk
+ * is idle, so that the CPU and the disk do not wait for each other.
  *
  * Invariants: exactly one commit is open. Commits are closed, submitted and reported durable in the same order.
  */

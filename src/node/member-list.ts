@@ -1,12 +1,13 @@
 /**
- * The mesh's view of the member list: which members are new, which are given up for a while, and which to try next.
+ * The member list as seen by the code that dials other nodes (mesh.ts): which members are new, which to try next, and
+ * which are *given up*, meaning not dialled for a while.
  *
- * A faulty or malicious member is trusted like any other and can announce thousands of nodes that do not exist.
- * Dialling all of them is impractical. The mesh finds the real ones by trying a few at a time, new entries first, and
- * never forgets an entry.
+ * Members are trusted, so a faulty or malicious one can add thousands of nodes that do not exist to the list. Dialling
+ * all of them is impractical. The mesh finds the real ones by trying a few at a time, starting with the newly listed
+ * ones. It never forgets an entry.
  *
- * Nodes are given up only if the cluster is too large for a full mesh, so that others can take their place. In a small
- * cluster every member is always wanted.
+ * Giving up on a node lets another be tried in its place. That is needed only in a cluster that is too large to connect
+ * every pair of members. In a smaller cluster, no member is ever given up.
  */
 import { FULL_MESH_MAX } from './neighbours.ts';
 

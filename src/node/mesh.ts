@@ -1,21 +1,26 @@
 /**
- * The mesh keeps this node connected to every node that it should be connected to.
+ * The mesh keeps this node connected to every node that it should be connected to. It learns of nodes from three
+ * sources, chooses among them, and dials:
  *
  *     the user: join ───────────────┐
  *     the member list: setMembers ──┼─▶ targets.ts ─▶ choice.ts ──wanted, and not linked──▶ dialler.ts ──▶ link
  *     the LAN: sighted ─────────────┘
  *
- * Each dialled or accepted connection gets a `MeshLink`. The code that reads the hello uses it to report the peer's id.
+ * Each dialled or accepted connection gets a `MeshLink`. When the peer's hello arrives, the code that reads it reports
+ * the peer's id to the mesh through that object.
  *
- * Each pair of nodes has one connection. The node with the lower id dials immediately. The other dials only if there is
- * no link after `graceMs`, because it may be behind a NAT or unknown to the first. If both dial, the replica closes one
- * of the two links. A leaf always dials and is never dialled.
+ * Each pair of nodes has one connection. The node with the lower id dials immediately. That may not succeed: the other
+ * node may be behind a NAT, or the first may not know of it. So the other node dials too if there is no link after
+ * `graceMs`. If both dials succeed, the replica closes one of the two links. A leaf always dials and is never dialled.
  *
- * A *suspected* peer may be behind a dead connection that has not been detected, so it is redialled while its old link
- * stays open.
+ * If the failure detector suspects a peer, the connection to it may be dead without having closed. The peer is
+ * therefore redialled, while its old link stays open.
  *
- * Invariants: however many notifications arrive, they start a target's dial round at most once per `KICK_PAUSE_MS`. No
- * notification closes a link, because announcements can be forged.
+ * A *notification* is a hint that a node may be reachable now, such as its announcement on the LAN. It cuts short the
+ * wait before the next dial.
+ *
+ * Invariants: however many notifications arrive, they start dialling any one node at most once per `KICK_PAUSE_MS`
+ * (transport/redial.ts). No notification closes a link, because announcements can be forged.
  *
  * Limitation: addresses are tried one at a time, so each address that drops packets costs up to `dialTimeoutMs`. For
  * that reason the address that worked last is tried first.

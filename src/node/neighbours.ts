@@ -1,13 +1,16 @@
 /**
  * Chooses a node's neighbours: all members in a small cluster, and a stable random subset in a large one.
  *
- * A full mesh of n members has n² / 2 connections, each of which carries heartbeats and writes. With 50 members every
- * node has 49 connections, and that doubles with the cluster. Sync is correct in any connected graph, so above that
- * size each node chooses `CHOSEN_COUNT` others:
+ * Connecting every pair of n members (a *full mesh*) takes n² / 2 connections, each of which carries heartbeats and
+ * writes. With 50 members every node has 49 connections, and twice as many members would double that. Sync does not
+ * need a full mesh: it is correct in any connected graph. So above 50 members, each node chooses `CHOSEN_COUNT` (24)
+ * others:
  *
- * - The next two in the ring of node ids. If all members are up, this alone connects the cluster.
- * - The rest by the hash of the pair, lowest first. This choice is random but the same in every run. A random graph of
- *   this degree stays connected after losing half its nodes.
+ * - The two nodes that follow it when all node ids are sorted into a ring. If all members are up, this alone connects
+ *   the cluster.
+ * - For the rest, it hashes its own id together with each other node's id, and takes the nodes with the lowest hashes.
+ *   This choice is random but the same in every run. A random graph with this many connections per node stays connected
+ *   after losing half its nodes.
  *
  * A connection exists if either side chooses it, so a node has between 24 and about 48.
  *

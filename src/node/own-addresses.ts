@@ -1,8 +1,9 @@
 /**
  * The addresses that lead to this node itself, which must not be dialled.
  *
- * The node's listening addresses stay until they are replaced. Other addresses, such as a router's address or a host
- * name, are discovered when the node dials them and reaches itself. Those expire, because addresses move.
+ * The addresses that the node listens on are remembered until they are replaced. Others, such as a router's address or
+ * a host name, are discovered when the node dials them and reaches itself. These discovered addresses are forgotten
+ * after a while, because they may later lead to another node.
  */
 
 /** How long to skip an IP address that led to this node. It may later belong to another machine. */

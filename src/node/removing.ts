@@ -1,6 +1,7 @@
 /**
- * Tracks callers that wait for sliced removals (replica/removals.ts). Each removal has a `Write` like any other change,
- * but that `Write` joins a commit only after the last slice.
+ * Tracks the callers that wait for large removals, which run a slice of records at a time (replica/removals.ts). Like
+ * any other change, a removal returns a `Write` for the caller to await. That `Write` is attached to a commit only when
+ * the last slice has been written, so it resolves once the whole removal is durable.
  */
 import type { RemovalId, Removed } from '../protocol/terms.ts';
 import type { Clock } from '../../crdts/clock.ts';

@@ -1,9 +1,10 @@
 /**
- * The table of a mesh's targets: the known nodes, their sources and their addresses. choice.ts decides which of them to
- * connect to.
+ * The table of *targets*, the nodes that this node could dial. For each, it stores the addresses and the *sources* that
+ * supplied them: a join URL, the member list or an announcement on the LAN. choice.ts decides which targets to connect
+ * to.
  *
  * Anyone on the LAN can announce a thousand nodes, and a malicious member can list as many. The table is therefore
- * limited to `TARGETS_MAX`, and targets with a more trusted source keep their slots.
+ * limited to `TARGETS_MAX` entries. When it is full, targets from the least trusted source are evicted first.
  *
  * Invariants: every target has a source. This node is never a target.
  */

@@ -1,12 +1,16 @@
 /**
  * Counts the user's writes on a leaf that no member is known to have: `status().leaf.onlyHere`.
  *
- * A difference of clocks is not that count. It includes the store's own records, it counts each operation of a batch, and it is unknown
- * after a restart until a member is reached. So the dots of each write are recorded here, committed with the write, and removed
- * when the clock of a member contains them.
+ * Subtracting a member's clock from the leaf's would not give that count. The difference includes the store's internal
+ * records, counts each operation of a batch separately, and is unknown after a restart until a member is reached. So
+ * this file records the dots of each write, commits them with the write, and removes them when a member's clock
+ * contains them.
  *
- * Invariant: the count is 0 only if members have reported every write. It is exact, with one exception: beyond
- * `GROUPS_MAX`, writes share a group, and a group that is partly sent may count as more writes than remain in it.
+ * The dots are kept in groups, normally one per write. Once there are `GROUPS_MAX` groups, further writes share the
+ * last one.
+ *
+ * Invariant: the count is 0 only if members have reported having every write. It is exact, except that it may be too
+ * high while a shared group is partly sent.
  */
 import { Reader, Writer } from '../../crdts/bytes.ts';
 import { Clock, dotCountOf } from '../../crdts/clock.ts';

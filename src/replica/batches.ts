@@ -1,11 +1,11 @@
 /**
- * Tracks which batch the store's contents belong to. Writes go to the open batch, and closed batches become durable in
- * order.
+ * Numbers the batches of writes, and tracks which of them are durable. Writes go to the open batch, and closed batches
+ * become durable in order.
  *
  *     write ─▶ open ──closeBatch──▶ closed ──on disk──▶ durable
  *
- * A message waits for the batch that holds the data it describes (src/sync/link.ts), so peers learn only of durable
- * data.
+ * An outgoing message is held back until the data that it describes is in a durable batch (src/sync/link.ts). Peers
+ * therefore never learn of data that is not durable.
  */
 import type { Path } from '../../crdts/path.ts';
 import type { Row } from '../../crdts/record.ts';

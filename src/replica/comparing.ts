@@ -1,14 +1,19 @@
 /**
- * Lets two replicas learn each other's clocks. They compare clocks when they connect, and advertise changes afterwards.
+ * Lets two replicas learn each other's clocks. They compare clocks when they connect, and afterwards *advertise*
+ * (report) the dots that they gain. To keep the comparison small, actors are grouped into buckets, and only the buckets
+ * that differ are sent. The *GC watermarks*, which say how far each actor's tombstones may have been dropped, are
+ * compared in the same way.
  *
- *     hello       hashes of the clock and the GC watermarks; equal ones are not requested
- *     ask ──────▶ hashes of buckets of actors
- *     entries ◀── the peer's entries for the buckets that differ
+ *     hello       one hash of the clock and one of the watermarks; where a hash matches, nothing more is requested
+ *     ask ──────▶ one hash per bucket
+ *     entries ◀── the peer's dots in the buckets whose hashes differ
  *     told ─────▶ periodically: dots learned from other nodes, so that the peer does not send them too
  *
- * Each side sends its own `ask`. A link is ready once the local `ask` has been answered and the peer's has arrived.
+ * Each side sends its own `ask`. A link is *ready* once this side's `ask` has been answered and the peer's `ask` has
+ * arrived.
  *
- * Invariant: every dot not yet advertised to a peer is in its link's `unadvertised` clock or in the pending answer.
+ * Invariant: every dot that a peer has not been told about is either in `unadvertised` on that peer's link, or will be
+ * covered by the answer to the peer's `ask`.
  */
 import { Clock } from '../../crdts/clock.ts';
 import { hashOf } from '../../crdts/hashed-clock.ts';

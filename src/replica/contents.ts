@@ -1,14 +1,16 @@
 /**
- * Checks that replicas with equal clocks have equal contents, and starts a repair if they do not.
+ * Checks that replicas with equal clocks have equal contents, and starts a repair if they do not. Contents are compared
+ * by *fingerprint*: a sum of hashes over all dots that currently hold a value.
  *
- *     a record changes     → the fingerprint, a running sum over all live dots, is updated
- *     periodically         → an idle link sends the hash of the clock, and the fingerprint
- *     clocks differ        → the link closes; the nodes reconnect and compare clocks again
- *     fingerprints differ  → the consistency guard raises an alarm (src/repair/guard.ts): one side lost events
- *     events were lost     → the sum is recomputed and the difference is recorded (src/repair/record-repair.ts)
+ *     a record changes     → the fingerprint is updated
+ *     periodically         → each idle link carries a check: the hash of the sender's clock, and its fingerprint
+ *     the hashes differ    → if the clocks were thought equal, the nodes reconnect and compare clocks again
+ *     fingerprints differ  → one side has lost events, so the consistency guard raises an alarm (src/repair/guard.ts)
+ *     events lost here     → the fingerprint is recomputed; the difference guides src/repair/record-repair.ts
  *
- * Fingerprints are compared only between members, when no causal context is waiting for events and no anti-entropy
- * round is running. Otherwise equal clocks do not imply equal contents.
+ * Equal clocks imply equal contents only under three conditions, so fingerprints are compared only when all three hold.
+ * Both nodes are members. No anti-entropy round is running. And no record's causal context names an event that a member
+ * has yet to deliver.
  *
  * The fingerprint is stored with every batch that changes it. After a restart it therefore describes what was written,
  * even if the disk has corrupted the records.

@@ -1,6 +1,6 @@
 /**
- * Event counters by name. docs/internals/PROTOCOL.md explains the names. Counters are not stored, so each run starts
- * from zero.
+ * Counts how often things happen in a replica, by name. docs/internals/PROTOCOL.md explains the names. The counts are
+ * not stored, so they start from zero each time the process starts.
  */
 
 /** This build knows about 100 names. */
@@ -14,7 +14,8 @@ export class Counts {
   written = 0;
 
   /**
-   * ⚑ bounded: some names include text from a peer, so they are unlimited. Names beyond `COUNTS_MAX` share one counter.
+   * ⚑ bounded: some names include text from a peer, so there could be any number of them. Names beyond `COUNTS_MAX`
+   * therefore share one counter.
    */
   count(name: string): void {
     const isRoom = this.#counts.size < COUNTS_MAX || this.#counts.has(name);

@@ -1,21 +1,26 @@
 /**
  * Restores a document that was deleted on one replica while it was edited on another.
  *
- * A delete removes the chunks that the deleter has seen. A concurrent chunk survives, but it refers to the removed
- * ones, so no library can read it. The replica that applies such a delete is the last to hold both, and it writes the
- * removed chunks again as new events. No editor has to be open, and an edit that meets no delete costs nothing extra.
+ * A document is stored as *chunks*, each holding one or more changes. A delete removes the chunks that the deleter has
+ * seen. The chunk of a concurrent edit survives, but it builds on the removed chunks, so neither Yjs nor Automerge can
+ * read it. When such a delete arrives from a peer, this replica still has both the old chunks and the edit. It
+ * therefore writes the removed chunks again, as new events. This works without an open editor, and adds no cost to
+ * edits when there is no delete.
  *
  *     A: [base] ── delete ─────────────────────────────▶ [base'] [edit]
  *     B: [base] ── edit ── [base] [edit] ── delete arrives: write base again
  *
- * A delete differs from a compaction in that it removes the root marker (crdts/chunk-path.ts). The author of a
- * surviving chunk restores the document. So does a member that is left with chunks and no root marker, because the
- * author may stay offline.
+ * Compacting a document also removes chunks. To tell the two apart, each document has a *root marker*, a record that
+ * only a delete removes (crdts/chunk-path.ts).
  *
- * A chunk that the peer has seen may only appear to survive: if its tombstone was collected, it is removed when the
- * anti-entropy round completes. In that case the decision waits until this replica has all of the peer's events. The
- * removed chunks are held in memory meanwhile, so a crash in that interval leaves the edit unreadable unless another
- * replica restores the document.
+ * The replica that wrote a surviving chunk restores the document. Because that replica may stay offline, any member
+ * that is left with chunks but no root marker restores it too.
+ *
+ * A chunk may appear to survive although the peer has deleted it too. This happens if the peer has already dropped the
+ * chunk's tombstone: the chunk is then removed here only when the anti-entropy round completes. So if the peer has seen
+ * all the surviving chunks, this replica waits until it has all of the peer's events before it decides whether to
+ * restore. Meanwhile the removed chunks exist only in memory. A crash in that interval leaves the edit unreadable,
+ * unless another replica restores the document.
  */
 import { documentOf, isMarker, markerPath } from '../../crdts/chunk-path.ts';
 import type { Clock } from '../../crdts/clock.ts';

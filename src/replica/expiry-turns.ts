@@ -1,10 +1,14 @@
 /**
- * Decides when this member removes expired records. One member is enough, so they take turns by rank: the first after a
- * grace period, and each further one a period later.
+ * Decides when this member removes expired records. It is enough for one member to remove a record, so the connected
+ * members take turns in the order of their ids. The first acts one grace period after the record expires, the second
+ * after two periods, and so on.
  *
- * ⚑ expiry-clock: a member removes records only if its wall clock agrees with most connected members, or has run
- * steadily since it did. A wall clock that is a day ahead would otherwise delete data for everyone. A member that
- * reaches no other waits a month, because the others may be gone permanently. A sole member trusts its own wall clock.
+ * ⚑ expiry-clock: a member removes records only if its wall clock agrees with at least half of the connected members.
+ * If none is connected, it is enough that the wall clock agreed earlier and has not jumped since. Without this check, a
+ * wall clock that is a day ahead would delete data for everyone.
+ *
+ * There are two exceptions. A member that cannot reach any other to confirm its wall clock removes records that expired
+ * a month ago, because the others may be gone permanently. And the only member of a cluster trusts its own wall clock.
  */
 import type { Core, Now } from '../sync/core.ts';
 import { SKEW_MAX_MS } from './wall-clock.ts';

@@ -1,9 +1,11 @@
 /**
- * Removes records whose time to live has ended. Reads hide them as soon as they expire, so this only frees their space.
- * It uses ordinary deletes of the dots seen, so a concurrent extension survives.
+ * Removes records whose time to live has ended. Reads already hide expired records, so the removal merely frees their
+ * space. It is an ordinary delete, which affects only the values seen here. If another replica has concurrently
+ * extended the time to live, its write survives.
  *
- * Members take turns (expiry-turns.ts). A leaf removes only operation records: it holds its own, and does not receive
- * the members' deletes of them.
+ * Members take turns at this (expiry-turns.ts). A leaf removes nothing except its own *operation records*, which store
+ * operation ids to make retries idempotent. It must remove those itself, because members do not send it their deletes
+ * of them.
  */
 import { type Edit, isCorruptionError } from '../../crdts/engine.ts';
 import { type Path, SYSTEM } from '../../crdts/path.ts';

@@ -1,29 +1,36 @@
 /**
- * A change feed: the latest state of each path in a range that has changed since a position. Its memory is bounded
- * however slow the reader is.
+ * A change feed reports which paths in a range have changed since a given position, with the latest state of each. Its
+ * memory is bounded however slow the reader is.
  *
- * A position is a clock: the events seen by a reader that has consumed everything up to that point. Resuming works like
- * syncing with a peer. The feed walks the dot index over *clock minus position* and reports each path that it finds.
- * This includes deletes, because they leave tombstones in the index. A slow reader also resumes: its list of changed
- * paths overflows and is discarded, and the walk starts from its last position.
+ * A *position* is a clock: the events that the reader has been told about so far. The feed is in one of three phases:
+ *
+ * - *Live*: it keeps a list of changed paths, and reports them.
+ * - *Walking*: it catches up from a position, much like syncing with a peer. It looks up the dots of *clock minus
+ *   position* in the dot index and reports their paths. This finds deletes too, because they leave tombstones in the
+ *   index. If a slow reader lets the list of changed paths overflow, the feed discards the list and walks from the
+ *   reader's last position.
+ * - *Listing*: it reports the whole range, between a start marker and an end marker. Anything not listed does not
+ *   exist.
  *
  *     since ──resume──▶ walking ─────────────────▶ live ──list overflows──▶ resume from the position
  *                └──below a watermark──▶ listing ──┘
  *
- * Tombstones are eventually dropped. From a position below a GC watermark, a walk could therefore miss a delete. The
- * feed then lists the whole range between two markers, and anything not listed does not exist. It does the same after a
- * leaf adds prefixes, because their events may precede the position.
+ * Listing is needed because tombstones are eventually dropped. An actor's *GC watermark* is the dot up to which that
+ * may have happened. From a position below a watermark, a walk could miss a delete, so the feed lists instead. It also
+ * lists after a leaf adds prefixes, because the position may already contain the dots of the newly fetched records, and
+ * a walk would skip them.
  *
- * Invariant: a reader that consumed all items before some item, and resumes from that item's position, gets every state
- * that it has not seen. It may get some twice.
+ * Invariant: a reader that has consumed all items before some item, and resumes from that item's position, gets every
+ * state that it has not seen. It may get some twice.
  *
- * A record may have lost a dot to an event that is only in its causal context and not yet in the clock. A live reader
- * is notified, but a walk cannot find the change. So if a walk begins while any causal context exists, the feed checks
- * again once all of it is pruned. If the dots learned meanwhile are below a watermark, it lists the range.
+ * A walk has one more blind spot. A value may have been removed by an event that is in the record's causal context but
+ * not yet in the clock. A live reader is notified of that change, but a walk cannot find it. So if any record has
+ * causal context when a walk begins, the feed checks again once no record has any. If the clock has meanwhile gained
+ * dots below a watermark, the feed lists the range.
  *
  * The caller decides when to read, and must deliver only durable data: read right after `closeBatch`, and deliver after
- * `durable`. Expiry is not a change. It is reported when the record is removed, or when the caller passes the path to
- * `changed`.
+ * `durable`. The expiry of a record does not count as a change. The feed reports an expired record when it is removed,
+ * or when the caller passes its path to `changed`.
  */
 import { malformed, Reader, Writer } from '../../crdts/bytes.ts';
 import { Clock } from '../../crdts/clock.ts';

@@ -1,17 +1,22 @@
 /**
- * Manages changes to the set of keys that a leaf holds.
+ * Manages changes to the set of keys that a leaf holds. There are two lists of prefixes:
  *
- *     wanted   the prefixes last requested; only these may be written
- *     held     the prefixes stored here and requested in the hello; the clock is valid for all of them
+ *     wanted   the prefixes that the app last passed to `hold`; the leaf may write only under these
+ *     held     the prefixes that the leaf stores and asks members for; its clock is accurate for all of them
  *
- *     hold ──more──▶ held grows at once: the clock falls back (Engine.widen), links close, a member sends the rest
- *          └──fewer─▶ a member has everything ──▶ held shrinks, links close, other keys are evicted in slices
+ * When the app adds prefixes (*widening*), `held` grows at once. The leaf's clock would now claim events under the new
+ * prefixes that the leaf never received, so it is rolled back (`Engine.widen`). The links then close, and after
+ * reconnecting a member sends what is missing.
+ *
+ * When the app drops prefixes (*narrowing*), the leaf waits until a member has all its data. Then `held` shrinks, the
+ * links close, and the keys that are no longer held are evicted, a slice at a time.
  *
  * Invariant: every wanted prefix is held.
  *
- * ⚑ narrow-safe: nothing is evicted before a member has it durably, because this may be the only copy.
- * ⚑ narrow-actor: after narrowing, the leaf writes under a new actor and completes no round for its earlier ones.
- * Otherwise a member would add events to its clock that the leaf can no longer send.
+ * ⚑ narrow-safe: nothing is evicted before a member has it durably, because the leaf may have the only copy.
+ * ⚑ narrow-actor: after narrowing, the leaf writes under a new actor, and its `complete` messages no longer cover its
+ * earlier actors. Some of their events were evicted, so the leaf cannot send them. A `complete` would make a member add
+ * those events to its clock without having received them.
  */
 import { Clock } from '../../crdts/clock.ts';
 import type { Dot } from '../../crdts/dot.ts';

@@ -1,15 +1,17 @@
 /**
- * This node's membership lifecycle: what it writes in its own entry, and how it reacts to the membership table.
+ * This node's membership lifecycle: what it writes in its own entry of the membership table, and how it reacts to
+ * changes in the table. Each entry has a status and a version number, its *incarnation* (src/cluster/membership.ts).
  *
- *     announce (its addresses)               → its entry is rewritten with the next incarnation
- *     caught up with a current member        → joining or returning ⇒ up
- *     leave, and others have all its data    → leaving ⇒ left, and they know it
- *     an operator removes a node             → every member that learns of it closes its links to that node
- *     the table is wrong about this node     → refuted with a higher incarnation, at most once per sweep
+ *     this node announces new addresses       → it rewrites its entry with the next incarnation
+ *     it catches up with a current member     → if it was joining or returning, its status becomes `up`
+ *     it is leaving, and others have its data → its status becomes `left`, and it waits until they know that
+ *     an operator removes a node              → every member that learns of it closes its links to that node
+ *     the table is wrong about this node      → it rewrites its entry (next incarnation), at most once per `sweep`
  *
- * ⚑ returning: a node that left, or was removed and came back, sends nothing until it has caught up with an established
- * member. Tombstone collection did not wait for it, so only a full anti-entropy round can tell it which deletes it
- * missed.
+ * ⚑ returning: a node is *returning* if it comes back after it left or was removed. It sends no data until it has
+ * caught up with an established member, one that has completed its own initial sync. The cluster dropped tombstones
+ * without waiting for the absent node. The node can therefore learn of the deletes that it missed only from a full
+ * anti-entropy round, which lists the values that still exist.
  *
  * Entries change rarely, so all work happens in `tick` or after a system record changes, never on a hot path.
  */

@@ -6,7 +6,7 @@
  *     its token expires                        → the link closes
  *     its token is revoked, here or elsewhere  → the link closes
  *
- * A leaf without a token has the widest rights, because its cluster has no key.
+ * In a cluster without a key, leaves have no tokens and get the widest rights that a leaf can have.
  */
 import type { Path } from '../../crdts/path.ts';
 import { notPermitted } from '../cluster/grants.ts';

@@ -1,20 +1,20 @@
 /**
- * Tracks the liveness of other members by feeding the failure detector (detector.ts) from the links and the membership
- * table.
+ * Tracks which other members are alive. It translates what happens on links and in the membership table into calls to
+ * the failure detector (src/cluster/detector.ts):
  *
- *     a heartbeat on a ready link    → heartbeat, with the sender's suspects
- *     any other message on one       → sign of life
- *     a link becomes ready           → reconnected
- *     all dials to a member failed   → dialFailed
- *     the table changed              → watch, forget
- *     time passes                    → state changes: an effect and a log line; *down* closes silent links
+ *     a heartbeat on a ready link    → `heartbeat`, and `suspectedBy` with the members that the sender suspects
+ *     any other message on one       → `heard`: a sign of life
+ *     a link becomes ready           → `reconnected`
+ *     all dials to a member failed   → `dialFailed`
+ *     the membership table changed   → `watch`, `forget`
+ *     time passes                    → each change of state yields an effect and a log line; *down* closes silent links
  *
- * Only members monitor, and they monitor only members. A leaf has few links, and nothing depends on its view. In a
- * cluster too large for a full mesh, a member monitors only those that it has connected to in this run, because silence
- * from the others means nothing.
+ * Members monitor each other, and leaves take no part. A leaf has few links, and nothing depends on its opinion. In a
+ * large cluster, not all pairs of members are connected. There, a member monitors only those that it has been connected
+ * to since it started, because silence from the others means nothing.
  *
- * The module also keeps per-member statistics for the status: bytes transferred, and when the clocks were last equal.
- * It tracks only members in the table, which bounds its memory.
+ * This file also keeps statistics per member for the status: bytes transferred, and when the clocks were last equal.
+ * Its memory is bounded, because it ignores nodes that are not in the membership table.
  */
 import type { Effect, LinkStatus, Now, PeerReport, SyncState } from '../protocol/terms.ts';
 import type { Core } from '../sync/core.ts';

@@ -1,18 +1,19 @@
 /**
- * Opens and closes links. Each node sends a hello as soon as the connection opens, and nothing else until the peer's
- * hello arrives.
+ * Opens and closes links. Each node sends a `hello` as soon as the connection opens, and nothing else until the peer's
+ * `hello` arrives. Depending on what the peer's `hello` says, the node accepts the link or closes it with a `bye`:
  *
  *     hello ─▶ incompatible: other version, cluster or shard, two leaves, or a removed node ─▶ bye
- *           ─▶ contradicts the proven identity ─▶ bye
- *           ─▶ this node's own id: itself, or a copy of its directory ─▶ bye; one of two copies takes a new id
- *           ─▶ a process that is already linked ─▶ one link is kept; bye on the other
+ *           ─▶ names a different node or role than the peer authenticated as ─▶ bye
+ *           ─▶ has this node's own id: itself, or a copy of its directory ─▶ bye; one of two copies takes a new id
+ *           ─▶ comes from a process that is already linked ─▶ one link is kept; bye on the other
  *           ─▶ accepted: clocks are compared (comparing.ts)
  *
- * A lone store joins the cluster of any node that sends it a hello. A node that dials a known node's address therefore
- * waits for the peer's hello before sending its own, because an unrelated store may have taken over the address.
+ * There is one exception to sending the `hello` at once. A node that dials the address of a known node first waits for
+ * the peer's `hello`, to see who has answered. An unrelated store may have taken over the address. If that store knows
+ * no other node, it would join the cluster of whoever sends it a `hello`.
  *
- * The side that closes a link sends the reason in a `bye`. It says nothing about data, so it does not wait for the
- * disk.
+ * The side that closes a link gives the reason in its `bye`. Unlike other messages, a `bye` does not wait for the disk,
+ * because it says nothing about data.
  */
 import { type Effect, hex, type Role, unhex } from '../protocol/terms.ts';
 import { Reader, refuseUnless, toByteString, Writer } from '../../crdts/bytes.ts';

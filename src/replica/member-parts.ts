@@ -1,9 +1,11 @@
 /**
- * The components that a replica needs only as a member. They monitor other members, answer reads, forward writes and
- * schedule expiry. For leaves, they check rights, validate input, find held and removed records, and store writer ids.
+ * The components that a replica needs only if it is a member. Some monitor other members, answer reads, forward writes
+ * and schedule expiry. The rest serve connected leaves: they check a leaf's rights, validate its input, find the
+ * records that it holds and those that were removed, and store its writer id for reuse.
  *
- * The creator of a replica passes them in, so a web page, which is always a leaf, does not load them. The wall clock
- * checks are here for the same reason, although a leaf in Node uses them too.
+ * The replica does not import these components; its creator passes them in. That way a web page, which is always a
+ * leaf, does not have to load them. The wall clock checks are also listed here to keep them out of web pages, although
+ * a leaf in Node does use them.
  */
 import { FailureDetector } from '../cluster/detector.ts';
 import { LeafRights } from '../cluster/grants.ts';

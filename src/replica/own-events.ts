@@ -1,10 +1,12 @@
 /**
- * Detects that peers have events of this node which this node lacks. Only peers can reveal this. There are two causes:
+ * Detects that a peer has events that were written in this node's name but are missing here. A node cannot notice this
+ * without a peer. There are two possible causes:
  *
- * - The disk was lost or restored from an older copy. A peer has events of an earlier run, or a version of this node's
- *   record, that are missing here. They sync back like any others, and `status` reports `wentBack`.
- * - Another process writes under this run's actor. This process switches to a new actor, so that no two events share a
- *   dot.
+ * - This node's disk was lost or restored from an older copy. The peer then has events from an earlier run of this
+ *   node, or a version of this node's membership record, that this node lacks. They sync back like any other events,
+ *   and `status` reports `wentBack`.
+ * - Another process is writing under the actor that this process uses. This process then switches to a new actor, so
+ *   that no two events share a dot.
  */
 import { type Actor, type Dot, formatActor } from '../../crdts/dot.ts';
 import type { Path } from '../../crdts/path.ts';

@@ -1,22 +1,23 @@
 /**
- * The leaf's side of reusable writer ids. A writer id (`seat` in the protocol) is a node id with an actor.
+ * The leaf's side of reusable writer ids. A writer id (`seat` in the protocol) is a node id together with an actor.
  *
- * When a leaf's run ends, it returns its writer id to its member, and the next run continues with it. Otherwise every
- * visit to a web page would permanently add an actor to every clock, and a chain to each counter that it increments.
+ * When a leaf stops running, it hands its writer id back to the member that it is connected to. On its next run it gets
+ * the id again and continues with it. Otherwise every visit to a web page would create an actor, which would stay
+ * permanently in every clock and in each counter that the page increments.
  *
  *     the run ends       → `seat-left`: this writer id is not in use any more
  *     the leaf connects  ← `seat`: the leaf may use this id once it has everything that the member has
  *     the leaf writes    → `seat`: the leaf uses this id from here on
  *
- * A persistent store keeps its own node id. An in-memory store ends with its process, so it releases its writer id to
- * other leaves and accepts any that was released this way.
+ * A leaf with a persistent store keeps its own node id. An in-memory store has no next run, so it releases its writer
+ * id for other leaves to use, and accepts any id that was released this way.
  *
- * ⚑ whole-seat: a writer id is used only after the local clock contains the member's clock at the time of the offer. A
- * writer has then seen everything that earlier users of the actor saw, as if one replica had written throughout. Reset
- * tombstones of counters depend on this.
+ * ⚑ whole-seat: a leaf uses an offered id only after it has everything that the member had when making the offer. It
+ * has then seen everything that earlier users of the actor saw, as if one replica had written throughout. Counters
+ * depend on this: a leaf that had missed a reset could bring back the sum from before the reset.
  *
- * Invariant: only one replica at a time writes under an actor. A leaf that writes before it has caught up takes a new
- * actor, as after a crash.
+ * Invariant: no two replicas write under the same actor at the same time. If a leaf needs to write before it has caught
+ * up with the member, it takes a new actor, as it would after a crash.
  *
  * writer-ids.ts is the member's side.
  */

@@ -1,6 +1,7 @@
 /**
- * A replica's state for one connection: the link, the two halves of its sync stream, and its trace contexts. It lives
- * as long as the connection. Two links to the same node are two peers until one of them closes (meeting.ts).
+ * A replica's state for one connection: the link, the sender and receiver that sync over it, and its trace contexts. A
+ * `Peer` lives as long as its connection. If there are two links to the same node, each has its own `Peer` until one of
+ * them closes (meeting.ts).
  */
 import type { Link } from '../sync/link.ts';
 import type { Receiver } from '../sync/receiver.ts';

@@ -1,12 +1,12 @@
 /**
  * Defines which paths this replica holds, may write and may send. A member holds and sends everything.
  *
- * A leaf holds the keys under its prefixes, the membership table and its own operation records. It writes what its
- * token permits. It sends its own writes and forwards what its grant covers. It advertises GC watermarks only for its
- * own actors.
+ * A leaf holds the keys under its prefixes, the membership table, and the records of its own operation ids. It may
+ * write the keys that its access token permits. It sends its own writes, and forwards other nodes' writes to those same
+ * keys. It tells peers how far tombstones have been dropped (the *GC watermarks*), but only for its own actors.
  *
- * Members enforce the same rules (leaves.ts) and close the link of a leaf that breaks them, so a leaf checks here
- * first.
+ * Members enforce the same rules (leaves.ts) and close the link of a leaf that breaks them. To avoid that, a leaf
+ * checks here before it writes or sends.
  */
 import { Clock } from '../../crdts/clock.ts';
 import type { Actor } from '../../crdts/dot.ts';

@@ -1,8 +1,10 @@
 /**
- * The stored notes of the bulk removals in progress (removals.ts). Every reader of a store uses them to hide what has
- * not been removed yet: a running node, a tool that inspects a killed node's directory, or an export of a snapshot.
+ * A large removal deletes its records a few at a time (removals.ts). While it runs, the store holds a *note* with the
+ * prefix being removed and the clock at the start. This file manages those notes.
  *
- * A record is still to be removed if it has a live dot that was in the clock when the removal began.
+ * Every reader of a store uses the notes to hide the records that are still to be removed. That applies to a running
+ * node, to a tool that inspects a killed node's directory, and to the export of a snapshot. A record under the prefix
+ * is still to be removed if it holds a value whose dot is in the note's clock.
  */
 import type { RemovalId } from '../protocol/terms.ts';
 import { Reader, Writer } from '../../crdts/bytes.ts';

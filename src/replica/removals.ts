@@ -1,15 +1,18 @@
 /**
- * Removes everything under a prefix in slices, so that a large removal does not block other work.
+ * Removes everything under a prefix, a *slice* of a few records at a time, so that a large removal does not block other
+ * work.
  *
  *     begin ──note stored──▶ in progress: one slice of records per turn ──▶ done
  *
- * Removing a set of a million elements takes a while. Local readers see it disappear at once, because the notes hide
- * what is still to be removed (removal-notes.ts).
+ * Removing a set of a million elements takes a while, yet local readers see it disappear at once. This is because the
+ * removal begins by storing a *note*, which tells readers to hide the records that are still to be removed
+ * (removal-notes.ts).
  *
- * ⚑ removal-seen: a removal affects only what existed when it began. Before a local write or a peer's version changes
- * such a record, the record is removed first (`settle`).
- * ⚑ removal-whole: a removal is all or nothing. Its note is durable no later than its first slice, and it resumes after
- * a restart.
+ * ⚑ removal-seen: a removal affects only what existed when it began. If a local write or a peer's message is about to
+ * change a record that is still to be removed, `settle` removes the record first. Otherwise a later slice would remove
+ * the new value too.
+ * ⚑ removal-whole: a removal is all or nothing. Its note becomes durable no later than its first slice, so an
+ * interrupted removal resumes after a restart.
  */
 import type { RemovalId, Removed } from '../protocol/terms.ts';
 import { Clock } from '../../crdts/clock.ts';

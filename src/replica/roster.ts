@@ -1,16 +1,20 @@
 /**
- * Tracks whether this node knows the full membership. A quorum is more than half of all members, so a node that is new,
- * or was offline while others joined, cannot compute it.
+ * Tracks whether this node knows all members of its cluster. A quorum is more than half of all members. A node that is
+ * new, or was offline while others joined, does not know their number and so cannot tell how large a quorum is.
  *
- * ⚑ known-members: N is unknown after every start, until this node has the membership table of a cluster member or
- * stands alone. The table on its own disk may predate other members, or come from a backup.
+ * ⚑ known-members: after every start, the number of members counts as unknown until this node has received the
+ * membership table from a member, or has been told to stand alone. The table on its own disk is not enough: it may lack
+ * members that joined later, or come from a backup.
  *
  *     link ready, clocks equal ─────────────────────┐
- *     link ready, clocks differ ──fetch the table───┼──▶ told ──peer is established, or all are new──▶ known
- *     a round completes ────────────────────────────┘
+ *     link ready, clocks differ ──fetch the table───┼──▶ has the peer's table ──the table is trusted──▶ known
+ *     an anti-entropy round completes ──────────────┘
  *
- * The table is fetched separately, because a full sync may take minutes. A leaf gets answers only for its keys, so it
- * waits for a round.
+ * A peer's table is trusted if the peer is *established*, meaning that it has completed its initial sync, or if all
+ * members are new.
+ *
+ * A member fetches the table with a request of its own, because a full sync may take minutes. A leaf cannot, since its
+ * requests are answered only for its keys, so it waits for a round to complete.
  */
 import { endOfPrefix, type Path } from '../../crdts/path.ts';
 import type { Core } from '../sync/core.ts';

@@ -1,8 +1,8 @@
 /**
- * Computes what this replica and the other members are known to have seen.
+ * Computes which events this replica and the other members are known to have seen.
  *
- * A session uses what was seen here to continue on another node. Events that every member has are left out to keep its
- * token small.
+ * A session's token lists the events seen here, so that the session can continue on another node without reading older
+ * data. To keep the token small, it leaves out the events that every member has.
  */
 import { Clock } from '../../crdts/clock.ts';
 import type { Dot } from '../../crdts/dot.ts';

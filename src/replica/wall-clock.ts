@@ -1,12 +1,13 @@
 /**
  * Notices when this node's wall clock cannot be trusted.
  *
- * A time to live is stored as the wall time at which it ends. If the clock is far behind, that time has already passed
- * on other nodes, and passes here as soon as the clock is set. Such a write is refused instead of acknowledged and
- * lost.
+ * A time to live is stored as the wall time at which it ends. If this node's wall clock is far behind, it computes an
+ * end time that has already passed on other nodes. The value would expire there at once, and here as soon as the wall
+ * clock is corrected. Such a write is therefore refused, rather than acknowledged and then lost.
  *
- * Limits: a node without peers cannot notice a clock that is wrong but plausible. A step forward looks the same as
- * waking from sleep, so it is reported only once the clock has been set back. Nothing here survives a restart.
+ * Limits: a node without peers cannot notice a wall clock that is wrong but plausible. A jump forward looks the same as
+ * waking from sleep, so nothing is reported until the wall clock is set back again. What this file has noticed is
+ * forgotten at a restart.
  */
 import { HearsayError } from '../../crdts/error.ts';
 import { AHEAD_MAX_MS } from '../../crdts/timestamp.ts';

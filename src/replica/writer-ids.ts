@@ -1,17 +1,20 @@
 /**
- * The member's side of reusable writer ids: it stores the ids that leaves return and offers them to later leaves
- * (own-writer-id.ts).
+ * The member's side of reusable writer ids. A writer id (`seat` in the protocol) is a node id together with an actor. A
+ * leaf hands its writer id back when it stops writing, and the member keeps the id and offers it to a leaf that
+ * connects later. own-writer-id.ts is the leaf's side, and explains the purpose.
  *
- * ⚑ whole-seat: an id is kept only if the local clock contains everything that the leaf had seen. The whole local clock
- * is advertised to a leaf before it is offered an id.
- * ⚑ one-seat: a returned id is given out only once. Ids are kept only in memory, because a disk restored from an older
- * copy would give some out twice.
+ * ⚑ whole-seat: the next user of an id must have seen everything that the previous user saw. So the member keeps an id
+ * only if its own clock contains everything that the leaf had seen. It also sends its whole clock to a leaf before
+ * offering it an id.
+ * ⚑ one-seat: an id that was handed back is given out only once. Ids are therefore kept in memory and not on disk: a
+ * disk restored from an older copy would still list ids that have since been given out.
  *
- * An id that an ephemeral leaf released goes to leaves with the same token and prefixes, which could have made the same
- * writes.
+ * The id of a leaf with an in-memory store may go to a different leaf. That leaf must have the same token and prefixes,
+ * so that it could have made the same writes itself.
  *
- * Limitation: a dishonest leaf can keep writing under an id that it returned. Some replicas then lose the next holder's
- * writes. Both leaves have the same token, or the cluster has no key.
+ * Limitation: a dishonest leaf can keep writing under an id that it has handed back. Its dots then collide with those
+ * of the next holder, and some replicas lose the next holder's writes. This can happen only between leaves with the
+ * same token, or in a cluster without a key.
  */
 import { hex, unhex } from '../protocol/terms.ts';
 import { fromByteString, toByteString } from '../../crdts/bytes.ts';

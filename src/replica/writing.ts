@@ -1,10 +1,11 @@
 /**
- * Turns edits into events of this replica. Each event gets the next dot of this run's actor, and a timestamp later than
- * any seen here.
+ * Turns edits into events of this replica. Each event gets the next dot of the current actor, and a timestamp later
+ * than any seen here.
  *
- * A run has no actor until its first write. That write begins with an event that assigns the actor to this node
- * (src/cluster/identity.ts), so every dot belongs to a known node. The actor is new, so no dot is ever reused. Only a
- * leaf may continue an earlier actor (own-writer-id.ts).
+ * A run of the process has no actor until its first write. Before that write, the replica picks an actor and writes an
+ * event that assigns it to this node (src/cluster/identity.ts), so every dot belongs to a known node. The actor is
+ * normally new, which ensures that no dot is reused. The exception is a leaf, which may continue where an earlier actor
+ * stopped (own-writer-id.ts).
  */
 import type { Actor, Dot } from '../../crdts/dot.ts';
 import type { Edit } from '../../crdts/engine.ts';

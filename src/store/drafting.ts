@@ -1,6 +1,7 @@
 /**
- * Tracks the batch that a host is building. Every read and write during that time belongs to the batch. A nested batch
- * is part of the outer one, and an error in it fails the whole batch even if the caller catches it.
+ * Tracks the batch that is being built during a call of `batch()`. Every read and write inside the call belongs to that
+ * batch. A nested batch is part of the outer one, so an error in the nested batch fails the outer one too, even if the
+ * caller catches the error.
  */
 import type { Edit } from '../../crdts/engine.ts';
 import { HearsayError } from '../../crdts/error.ts';

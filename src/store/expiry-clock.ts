@@ -1,7 +1,8 @@
 /**
- * Polls for expired records while a watch is open. Reads notice an expiry immediately because they check the wall
- * clock. Feeds only report writes, and nothing is written when a record expires. One member removes the record a minute
- * or more later (replica/expiry.ts), which is too late for uses such as showing who is online.
+ * Polls for expired records while a watch is open. Reads need no polling, because they compare the expiry with the wall
+ * clock. A watch, however, learns of changes from writes, and nothing is written when a record expires. A member does
+ * eventually remove the record (replica/expiry.ts), but a minute or more later, which is too late for uses such as
+ * showing who is online.
  */
 import { idle, type Timer } from '../system/timers.ts';
 

@@ -2,10 +2,10 @@
  * Sessions: creates tokens that describe what a session has written and seen, and waits until this store has what a
  * token describes.
  *
- * ⚑ one-of-all: a token omits the events that all members have (quorum/session.ts). This store may have lost such
- * events without knowing it, if its directory was replaced by an older copy. After a start, resuming a session
- * therefore waits for another member. Tokens that this run issued are exempt, because this store still has everything
- * they cover.
+ * ⚑ one-of-all: a token omits the events that all members have (quorum/session.ts), on the assumption that the store
+ * that resumes the session has them too. But if this store's directory was replaced by an older copy, it has lost such
+ * events without knowing it. So after a start, the store does not resume a session until it has caught up with another
+ * member. Tokens that it has issued since that start are exempt, because it still has everything they cover.
  */
 import { NO_BYTES } from '../../crdts/record.ts';
 import { fromByteString, toByteString } from '../../crdts/bytes.ts';

@@ -1,10 +1,11 @@
 /**
- * Tracks whether a store is ready and in sync with its peers, and wakes the callers that wait for either.
+ * Tracks whether a store is ready and whether it is in sync with its peers, and wakes the callers that wait for either.
  *
- * A store is *ready* if it is standalone or has compared clocks with a member since it started. It then serves more
- * than just the data it had when it was closed. It stays ready even if its peers disconnect.
+ * A store is *ready* if it is standalone or has compared clocks with a member since it started. Until then, it can
+ * serve only the data that it had when it was last closed. Once ready, it stays ready even if its peers disconnect.
  *
- * Invariant: links are examined, which has a small cost, only while a caller is waiting or listening.
+ * Invariant: checking the state of the links has a small cost, so it is done only while a caller is waiting or
+ * listening.
  */
 import { HearsayError } from '../../crdts/error.ts';
 import { isCurrent } from '../cluster/membership.ts';

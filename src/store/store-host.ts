@@ -1,6 +1,7 @@
 /**
- * The host behind a store's handles. It routes writes to the node or to the current batch, and applies write options
- * such as quorums and operation ids.
+ * A *handle*, such as `store.register('x')`, reads and writes through a *host*. This is the host for a store. It routes
+ * writes to the node or, inside `batch()`, to the batch being built. It also applies write options such as quorums and
+ * operation ids.
  */
 import type { Actor } from '../../crdts/dot.ts';
 import type { Edit, Engine } from '../../crdts/engine.ts';

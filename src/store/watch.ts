@@ -2,8 +2,9 @@
  * Change feeds for apps: `for await (const item of store.watch('user:'))`. The pure logic is in replica/feed.ts. This
  * file adds the promises and builds the items that apps see.
  *
- * A page is read only while a reader is waiting, so a slow reader costs no more than its feed's buffer. Pages are also
- * read only when no batch is open, so that a single commit makes the whole page durable.
+ * A watch reads changes from its feed in groups, called pages. It reads a page only while the app is waiting for an
+ * item, so a slow app uses no more memory than the feed's buffer. It also reads only between batches of writes, never
+ * while one is open. Everything in the page is then durable after a single commit.
  */
 import { readStored } from '../../crdts/corruption.ts';
 import { isCorruptionError } from '../../crdts/engine.ts';
