@@ -165,7 +165,7 @@ describe('a cluster of three', () => {
     async () => {
       cem.child.kill('SIGSTOP');
       const status = await until(ann, ['status'], /^! cem is down/m);
-      expect(status).toMatch(/^cem +up +down +none +\d+ +\d+ +.*no sign of life/m);
+      expect(status).toMatch(/^cem +joined +down +none +\d+ +\d+ +.*no sign of life/m);
       expect(status).toContain(`hearsay members remove ${cem.node.slice(0, 8)}`);
       const missed = await at(ann, 'set', 'x', '2', '--w', 'all', '--timeout', '100ms');
       // On a busy machine bob may miss the deadline too.
@@ -195,7 +195,7 @@ describe('a cluster of three', () => {
       expect(await until(cem, ['status'], /^! The node was removed/m)).toContain('hearsay start --rejoin');
       await cem.stop();
       cem = await start('cem', ['--rejoin']);
-      await until(ann, ['status'], /^cem +up +alive +equal/m);
+      await until(ann, ['status'], /^cem +joined +alive +equal/m);
       expect((await at(ann, 'members', 'remove', 'cem', '--force')).code).toBe(0);
     },
     120_000,

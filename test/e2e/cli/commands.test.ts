@@ -528,7 +528,7 @@ describe('start', () => {
     await run(['add', 'tags', 'from-bob', '--url', bob.url]);
     expect(await see('tags', ann.url)).toBe('tags\tset\t+ from-bob\n');
     const status = (await run(['status', '--url', ann.url])).out;
-    expect(status).toMatch(/^bob +up +alive +(equal|syncing|comparing)/m);
+    expect(status).toMatch(/^bob +joined +alive +(equal|syncing|comparing)/m);
 
     await bob.stop('SIGKILL');
     await run(['incr', 'n', '5', '--url', ann.url]);
