@@ -1,4 +1,4 @@
-/** The field names with which a map stores a list (list.ts), and the conversion of such a map to a value. */
+/** A list is implemented as a map with reserved field names (list.ts). This file recognises them and builds the array. */
 import { isPosition } from './positions.ts';
 import type { Value } from './value.ts';
 

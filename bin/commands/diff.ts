@@ -163,7 +163,7 @@ function summarize(
   note(`${lacks.join('; ')}; ${recordCount} ${recordCount === 1 ? 'record differs.' : 'records differ.'}`);
   if (totals.mayMiss)
     note(
-      'One node was offline so long that the other may have pruned deletes it has not seen. Use --deep to compare everything.',
+      'One node was offline for long, and may have missed deletes whose tombstones are gone. Use --deep to compare everything.',
     );
   return recordCount > 0 || totals.mayMiss ? EXIT.failed : EXIT.ok;
 }

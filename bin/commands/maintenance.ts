@@ -108,7 +108,7 @@ export async function backup(file: string, { json, since, ...options }: BackupOp
   const body = since === undefined ? {} : { since: await backupSince(since) };
   if (since !== undefined && (await realpath(since)) === target)
     throw new Failure(EXIT.usage, 'Usage', `Cannot overwrite ${file}: it is the base of this incremental backup.`, {
-      hint: 'Choose another file name. A restore needs both files.',
+      hint: 'Choose another file name. A restore needs both the earlier backup and the new one.',
     });
   await using source = await sourceOf(options);
   const chunks = await source.client.backup(body);

@@ -81,7 +81,7 @@ export function defineWhy(program: Command): void {
   )
     .addArgument(new Argument('[what]').choices(['conflicts', 'large', 'expiring']).default('conflicts'))
     .option('--prefix <prefix>', 'search only keys with this prefix')
-    .option('--bytes <bytes>', 'with large: the minimum size; default: 65536', parseCount(0, COUNT_MAX))
+    .option('--bytes <bytes>', 'for "find large": the minimum size in bytes; default: 65536', parseCount(0, COUNT_MAX))
     .option(
       '--within <duration>',
       'with expiring: the time window, such as 30s, 10m, 2h or 7d; default: 1h',

@@ -1,6 +1,6 @@
 /**
- * Types of the responses specified in docs/reference/HTTP.md. They are not imported from the store, because its
- * declarations depend on Node's. A test keeps the two consistent.
+ * Types of the responses specified in docs/reference/HTTP.md. They are not imported from the store, because the
+ * store's type declarations need @types/node. A test keeps the two consistent.
  */
 import type { Value } from '../../crdts/value.ts';
 

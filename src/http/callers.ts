@@ -3,7 +3,7 @@
  *
  *     a program on this machine, no token ─▶ everything
  *     a token of this cluster             ─▶ the token's mode (read, write or admin), under its prefixes
- *     a page from another origin          ─▶ the same, if the origin is allowed; a token is always required
+ *     a page from another origin          ─▶ its token's rights, if the origin is allowed; it always needs a token
  *     any other client                    ─▶ public routes only
  *
  * A token is always checked if one is sent, even from this machine, so a user can test its permissions locally. A

@@ -19,7 +19,7 @@ export const TYPES = Object.keys(TYPE_BYTES) as readonly TypeName[];
 export const VALUE: Schema = {
   title: 'Value',
   description:
-    'Any JSON. Values that JSON lacks are objects with one tag: {"$bigint": "12"}, {"$date": "…Z"}, {"$bytes": "base64"}, ' +
+    'Any JSON. Values that JSON lacks are encoded as objects with one tag: {"$bigint": "12"}, {"$date": "…Z"}, {"$bytes": "base64"}, ' +
     '{"$number": "NaN"}. Escape your own keys that begin with $ by adding another $.',
 };
 

@@ -5,8 +5,8 @@
  *
  * - For a register, it sorts the values with the register's own comparison, and the first one wins.
  * - For a flag or set element, it compares each add or remove with the result of reading the record.
- * - For a counter, each dot holds one actor's running totals (a *chain*). Its contribution is the value that the
- *   counter would have with that chain alone, after any resets.
+ * - For a counter, each entry holds how much one actor has added and subtracted so far (its *chain*). Its
+ *   contribution is the value that the counter would have with that chain alone, after any resets.
  *
  * test/inspect/inspect.test.ts checks every outcome against the value read.
  *

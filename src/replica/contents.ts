@@ -6,11 +6,12 @@
  *     periodically         → each idle link carries a check: the hash of the sender's clock, and its fingerprint
  *     the hashes differ    → if the clocks were thought equal, the nodes reconnect and compare clocks again
  *     fingerprints differ  → one side has lost events, so the consistency guard raises an alarm (src/repair/guard.ts)
- *     events lost here     → the fingerprint is recomputed; the difference guides src/repair/record-repair.ts
+ *     this node lost events → the stored and the recomputed fingerprint differ by the hashes of the lost events
+ *                             (src/repair/record-repair.ts)
  *
  * Equal clocks imply equal contents only under three conditions, so fingerprints are compared only when all three hold.
- * Both nodes are members. No anti-entropy round is running. And no record's causal context names an event that a member
- * has yet to deliver.
+ * Both nodes are members. No anti-entropy round is running. And this node is not waiting for events that it knows of only
+ * from the causal context of a record.
  *
  * The fingerprint is stored with every batch that changes it. After a restart it therefore describes what was written,
  * even if the disk has corrupted the records.

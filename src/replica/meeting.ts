@@ -4,7 +4,8 @@
  *
  *     hello ─▶ incompatible: other version, cluster or shard, two leaves, or a removed node ─▶ bye
  *           ─▶ names a different node or role than the peer authenticated as ─▶ bye
- *           ─▶ has this node's own id: itself, or a copy of its directory ─▶ bye; one of two copies takes a new id
+ *           ─▶ comes from this very process ─▶ bye
+ *           ─▶ has this node's id, so it runs on a copy of its directory ─▶ bye; one of the two takes a new id
  *           ─▶ comes from a process that is already linked ─▶ one link is kept; bye on the other
  *           ─▶ accepted: clocks are compared (comparing.ts)
  *

@@ -68,7 +68,7 @@ export class Removals {
   /** Starts a removal. Throws `Overloaded`. */
   begin(prefix: Path): RemovalId {
     if (this.notes.size >= REMOVALS_MAX) {
-      const text = `${REMOVALS_MAX} large containers are already being removed. Await some before removing more.`;
+      const text = `${REMOVALS_MAX} large containers are already being removed. Wait for these deletes to finish.`;
       throw new HearsayError('Overloaded', text, { limit: REMOVALS_MAX });
     }
     return this.notes.add({ prefix, before: this.#parts.engine.clock.clone() });

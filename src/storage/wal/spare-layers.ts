@@ -1,5 +1,6 @@
 /**
- * A pool of emptied layers (pending.ts), kept so that their memory can be reused. Allocating new memory takes longer
+ * A pool of emptied write buffers (*layers*, pending.ts), kept so
+ * that their memory can be reused. Allocating new memory takes longer
  * than filling it, and large allocations trigger garbage collection. Reuse saves about 20% of the CPU time for batches
  * of 10 kB values, and less for small ones.
  */
