@@ -132,6 +132,6 @@ describe('testConvergence', () => {
         invariant: (balance) => balance >= 0 || `the account is overdrawn: ${balance}`,
       });
     expect(withdraw).toThrow(expect.objectContaining({ code: 'NotConverged' }));
-    expect(withdraw).toThrow(/the account is overdrawn[^]*again: testConvergence\(\{ seed: /);
+    expect(withdraw).toThrow(/the account is overdrawn[^]*To reproduce: testConvergence\(\{ seed: /);
   });
 });
