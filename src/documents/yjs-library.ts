@@ -30,13 +30,12 @@ export class YjsLibrary implements Library {
   #updates: Uint8Array[] = [];
   /** Local transactions that have not reported their update. */
   readonly #unreported = new Set<Y.Transaction>();
-  /** The state before the first change that is not in `#updates`; null if all are. */
+  /** Set once a turn has too many updates to follow singly: the state at that moment. */
   #since: Map<number, number> | null = null;
   /** The waiting updates that are in the log or in `#updates`. */
   #pending: readonly Uint8Array[] = [];
   /** If the document had content before the log was read: a copy of what the log has, to find the difference. */
   #stored: Y.Doc | null;
-  #hasDeletions = false;
   garbageBytes = 0;
 
   constructor(doc: Y.Doc, origin: unknown, { changed, deleted }: Record<'changed' | 'deleted', () => void>) {
@@ -45,10 +44,8 @@ export class YjsLibrary implements Library {
     this.#changed = changed;
     this.deleted = deleted;
     this.#stored = isEmpty(doc) ? null : new Y.Doc();
-    doc.on('beforeTransaction', this.#onBegin);
     doc.on('beforeObserverCalls', this.#onDeletions);
-    doc.on('afterTransactionCleanup', this.#onEnd);
-    doc.on('update', this.#onUpdate);
+    this.#listen('on');
     // The provider may be created inside a transaction or an observer.
     for (const transaction of doc._transactionCleanups) this.#unreported.add(transaction);
   }
@@ -57,18 +54,27 @@ export class YjsLibrary implements Library {
     return !this.#doc.gc;
   }
 
+  /** Starts or stops following single transactions. */
+  #listen(how: 'on' | 'off'): void {
+    this.#doc[how]('beforeTransaction', this.#onBegin);
+    this.#doc[how]('afterTransactionCleanup', this.#onEnd);
+    this.#doc[how]('update', this.#onUpdate);
+  }
+
   readonly #onBegin = (transaction: Y.Transaction): void => {
     if (transaction.origin === this.#origin) return;
-    if (this.#since === null) this.#unreported.add(transaction);
+    this.#unreported.add(transaction);
     this.#changed();
   };
 
   /** Called before Yjs discards the deleted content. */
   readonly #onDeletions = (transaction: Y.Transaction): void => {
     if (transaction.deleteSet.clients.size === 0) return;
-    this.#hasDeletions = true;
+    const since = this.#since;
     Y.iterateDeletedStructs(transaction, transaction.deleteSet, (struct) => {
-      if (struct instanceof Y.Item) this.garbageBytes += sizeOf(struct.content);
+      // What is inserted and deleted after `#since` never reaches the log.
+      const isStored = since === null || struct.id.clock < (since.get(struct.id.client) ?? 0);
+      if (isStored && struct instanceof Y.Item) this.garbageBytes += sizeOf(struct.content);
     });
   };
 
@@ -77,10 +83,15 @@ export class YjsLibrary implements Library {
   };
 
   readonly #onUpdate = (update: Uint8Array, _origin: unknown, _doc: Y.Doc, transaction: Y.Transaction): void => {
-    if (!this.#unreported.delete(transaction)) return;
-    if (this.#updates.length < UPDATES_MAX) return void this.#updates.push(update);
-    this.#since ??= transaction.beforeState;
-    this.#doc.off('update', this.#onUpdate);
+    if (!this.#unreported.has(transaction)) return;
+    if (this.#updates.length < UPDATES_MAX) {
+      this.#unreported.delete(transaction);
+      this.#updates.push(update);
+      return;
+    }
+    // The transaction stays unreported, so everything from it on is encoded from the document.
+    this.#since = transaction.beforeState;
+    this.#listen('off');
   };
 
   transact(applyAll: () => void): void {
@@ -115,7 +126,7 @@ export class YjsLibrary implements Library {
     this.#takePending();
     const updates = this.#updates.splice(0);
     const changes = updates.length < 2 ? updates : [Y.mergeUpdates(updates)];
-    let since = [...this.#unreported].find(hasChanges)?.beforeState ?? this.#since;
+    let since = [...this.#unreported].find(hasChanges)?.beforeState ?? null;
     const stored = this.#stored;
     this.#stored = null;
     if (stored !== null) {
@@ -125,7 +136,7 @@ export class YjsLibrary implements Library {
       stored.destroy();
     }
     if (since !== null) changes.push(Y.encodeStateAsUpdate(doc, Y.encodeStateVector(since)));
-    if (this.#since !== null) doc.on('update', this.#onUpdate);
+    if (this.#since !== null) this.#listen('on');
     this.#since = null;
     this.#unreported.clear();
     // A transaction that is still open may change more.
@@ -136,7 +147,7 @@ export class YjsLibrary implements Library {
   whole(): Uint8Array {
     const whole = Y.encodeStateAsUpdate(this.#doc);
     this.garbageBytes = 0;
-    if (!this.#hasDeletions || this.needsHistory) return whole;
+    if (this.needsHistory || !keepsDeleted(this.#doc)) return whole;
     // An undo manager keeps deleted content in the document. A copy drops it, and an undo does not need it in the log.
     return withCopy([whole], (copy) => Y.encodeStateAsUpdate(copy));
   }
@@ -153,14 +164,17 @@ export class YjsLibrary implements Library {
   }
 
   end(): void {
-    this.#doc.off('beforeTransaction', this.#onBegin);
     this.#doc.off('beforeObserverCalls', this.#onDeletions);
-    this.#doc.off('afterTransactionCleanup', this.#onEnd);
-    this.#doc.off('update', this.#onUpdate);
+    this.#listen('off');
   }
 }
 
 export const isEmpty = (doc: Y.Doc): boolean => doc.store.clients.size === 0 && pendingOf(doc).length === 0;
+
+const keepsDeleted = ({ store }: Y.Doc): boolean =>
+  [...store.clients.values()].some((structs) =>
+    structs.some((item) => item instanceof Y.Item && item.deleted && !(item.content instanceof Y.ContentDeleted)),
+  );
 
 function withCopy<Result>(changes: readonly Uint8Array[], use: (copy: Y.Doc) => Result): Result {
   const copy = new Y.Doc();

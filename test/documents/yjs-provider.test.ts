@@ -122,6 +122,19 @@ describe('status and events', () => {
     expect(provide(store).text.toJSON()).toBe('Tea!');
   });
 
+  test.each([31, 32, 33, 34])(
+    'many changes in one turn are stored although an observer writes during change %i',
+    async (at) => {
+      const store = await openStore();
+      const { doc, text, provider } = provide(store);
+      text.observe(() => text.length === at && doc.getMap('facts').set('long', true));
+      for (let i = 0; i < 40; i++) text.insert(0, 'x');
+      await provider.saved();
+      const reader = provide(store);
+      expect([reader.text.length, reader.doc.getMap('facts').get('long')]).toEqual([40, true]);
+    },
+  );
+
   test('a change is stored although its own observer destroys the provider', async () => {
     const store = await openStore();
     const { text, provider } = provide(store);
