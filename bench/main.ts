@@ -23,6 +23,7 @@ import { lists } from './lists.ts';
 import { mesh } from './mesh.ts';
 import { opening } from './opening.ts';
 import { pages } from './pages.ts';
+import { reads } from './reads.ts';
 import { redis } from './redis.ts';
 import { scrape } from './scrape.ts';
 import { seal } from './seal.ts';
@@ -38,6 +39,7 @@ import { yjs } from './yjs.ts';
 const GROUPS: readonly Group[] = [
   writes,
   sets,
+  reads,
   lists,
   fetch,
   catchup,

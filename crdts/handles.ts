@@ -202,7 +202,7 @@ export class SetHandle<W, T extends Storable<T> = Value> extends Handle<W> {
    * while iterating.
    */
   *values(options?: ScanOptions<T>): Generator<T> {
-    for (const path of this.#paths(options)) yield readStored(path, () => parsePath(path).element) as T;
+    for (const [path] of this.#paths(options)) yield readStored(path, () => parsePath(path).element) as T;
   }
 
   [Symbol.iterator](): Generator<T> {
@@ -216,7 +216,7 @@ export class SetHandle<W, T extends Storable<T> = Value> extends Handle<W> {
     return count;
   }
 
-  #paths(options?: ScanOptions<T>): Iterable<Path> {
+  #paths(options?: ScanOptions<T>): Iterable<readonly [Path, unknown]> {
     return groupsIn(
       this.host,
       this.path,
@@ -281,21 +281,8 @@ export class Place<W> {
   /** Iterates over the contents of this place: one entry for each type that holds data. */
   *things(): Generator<Thing> {
     const { length } = this.prefix;
-    for (const path of groupsIn(this.host, this.prefix, () => length + 1)) {
-      const type = typeNameOf(path.charCodeAt(length));
-      yield { type, value: () => this.#whole(type) };
-    }
-  }
-
-  #whole(type: TypeName): Value {
-    if (type === 'register') return this.register().get() ?? null;
-    if (type === 'map') return valueOfFields(new Map(Object.entries(this.map().toObject())));
-    if (type === 'counter') {
-      const exact = this.counter().exact();
-      return Number.isSafeInteger(Number(exact)) ? Number(exact) : exact;
-    }
-    const path = typed(this.prefix, type);
-    return type.startsWith('flag') ? new FlagHandle(this.host, path).get() : [...new SetHandle(this.host, path)];
+    for (const [path, entries] of groupsIn(this.host, this.prefix, () => length + 1))
+      yield thingAt(this.host, path, entries);
   }
 
   /** Returns true if this place holds data of any type. */
@@ -406,7 +393,7 @@ export class MapHandle<W> extends Handle<W> {
    * write while iterating.
    */
   *keys(options?: ScanOptions): Generator<string> {
-    for (const [name] of placesIn(this.host, this.path, this.path, options)) yield name;
+    yield* namesIn(this.host, this.path, this.path, options);
   }
 
   /**
@@ -415,27 +402,53 @@ export class MapHandle<W> extends Handle<W> {
    * (type)`.
    */
   toObject(): { [name: string]: Value } {
-    const fields = new Map<string, Value>();
-    for (const [name, place] of placesIn(this.host, this.path)) {
-      for (const { type, value } of place.things()) fields.set(fields.has(name) ? `${name} (${type})` : name, value());
-    }
-    return Object.fromEntries(fields);
+    return Object.fromEntries(fieldsIn(this.host, this.path));
   }
 }
 
-/**
- * Yields the name and place of each field of the map at `level` that holds data and whose path starts with `prefix`. If
- * `level` is '', yields keys instead.
- */
-function* placesIn<W>(
-  host: Host<W>,
-  level: Path,
-  prefix = level,
-  options?: ScanOptions,
-): Generator<[string, Place<W>]> {
+function fieldsIn<W>(host: Host<W>, map: Path): Map<string, Value> {
+  const fields = new Map<string, Value>();
+  for (const [path, entries] of groupsIn(host, map, (each) => endOfName(each, map.length) + 1)) {
+    const name = nameIn(path, map);
+    const type = lastTypeOf(path);
+    fields.set(fields.has(name) ? `${name} (${type})` : name, wholeValue(host, path, type, entries));
+  }
+  return fields;
+}
+
+/** Yields the name of each field of the map at `level` that holds data and whose path starts with `prefix`. If `level` is '', yields keys instead. */
+function* namesIn<W>(host: Host<W>, level: Path, prefix: Path, options?: ScanOptions): Generator<string> {
   const endOf = (path: Path): number => endOfName(path, level.length);
-  for (const place of groupsIn(host, prefix, endOf, options, (name) => fieldPrefix(level, name)))
-    yield [readStored(place, () => nameAt(place, level.length)), new Place(host, place)];
+  for (const [place] of groupsIn(host, prefix, endOf, options, (name) => fieldPrefix(level, name)))
+    yield nameIn(place, level);
+}
+
+const nameIn = (path: Path, level: Path): string => readStored(path, () => nameAt(path, level.length));
+
+const lastTypeOf = (path: Path): TypeName => typeNameOf(path.charCodeAt(path.length - 1));
+
+/** `path` ends with a type. `entries` were just read from the first record under it, and are used unless the store changes before `value` is called. */
+function thingAt<W>(host: Host<W>, path: Path, entries: readonly Entry[]): Thing {
+  const type = lastTypeOf(path);
+  const { revision } = host;
+  return {
+    type,
+    value: () =>
+      wholeValue(host, path, type, revision !== undefined && revision === host.revision ? entries : undefined),
+  };
+}
+
+/** `known`: the current dots of the record at `path`, if the caller has them. */
+function wholeValue<W>(host: Host<W>, path: Path, type: TypeName, known: readonly Entry[] | undefined): Value {
+  if (type === 'map') return valueOfFields(fieldsIn(host, path));
+  if (type.startsWith('set')) return [...new SetHandle(host, path)];
+  return readStored(path, () => {
+    const entries = known ?? host.entries(path);
+    if (type === 'register') return registerValue(entries, host.nowMs()) ?? null;
+    if (type !== 'counter') return isOn(entries, host.nowMs());
+    const exact = counterValue(entries);
+    return Number.isSafeInteger(Number(exact)) ? Number(exact) : exact;
+  });
 }
 
 /** The data of one type at a key or field. */
@@ -516,21 +529,34 @@ export class Handles<W> {
    * Iterates over the keys that start with `prefix` and hold data, in UTF-8 order. Use `options` to read one page. It
    * is safe to write while iterating.
    */
-  *keys(prefix?: string, options?: ScanOptions): Generator<string> {
-    for (const [key] of this.#places(prefix, options)) yield key;
+  *keys(prefix = '', options?: ScanOptions): Generator<string> {
+    yield* namesIn(this.host, '', keysPrefix(prefix), options);
   }
 
   /**
    * Iterates over the data under the keys that start with `prefix`: one item for each key and type. `options.limit`
    * counts keys, not items. It is safe to write while iterating.
    */
-  *scan(prefix?: string, options?: ScanOptions): Generator<ScanItem> {
-    for (const [key, place] of this.#places(prefix, options)) {
-      for (const thing of place.things()) yield { key, ...thing };
+  *scan(prefix = '', { after, limit = Infinity, reverse }: ScanOptions = {}): Generator<ScanItem> {
+    const { host } = this;
+    const thingsOf = (key: string): ScanItem[] => Array.from(this.key(key).things(), (thing) => ({ key, ...thing }));
+    // A key's types are listed in ascending order in both directions, so only a forward scan can read them in the same pass as the keys.
+    if (reverse) for (const key of this.keys(prefix, { after, limit, reverse })) yield* thingsOf(key);
+    if (reverse || !(limit > 0)) return;
+    let last: string | undefined;
+    for (const [path, entries] of groupsIn(
+      host,
+      keysPrefix(prefix),
+      (each) => endOfName(each, 0) + 1,
+      { after },
+      keyPrefix,
+    )) {
+      const key = nameIn(path, '');
+      // The last key is read by itself, so that the scan does not search beyond it.
+      if (key !== last && --limit < 1) return yield* thingsOf(key);
+      last = key;
+      const { type, value } = thingAt(host, path, entries);
+      yield { key, type, value };
     }
-  }
-
-  #places(prefix = '', options?: ScanOptions): Iterable<[string, Place<W>]> {
-    return placesIn(this.host, '', keysPrefix(prefix), options);
   }
 }

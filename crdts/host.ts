@@ -20,6 +20,8 @@ export interface Host<W> {
    * Yields the records with `start` <= path < `end`, in path order or reversed. It is safe to write while iterating.
    */
   scan(start: Path, end: Path, reverse?: boolean): Iterable<readonly [Path, readonly Entry[]]>;
+  /** A token that stays the same only while no record changes, so that earlier reads can be reused. Undefined if the host cannot tell. */
+  readonly revision?: object | undefined;
   /** Applies the edits atomically. */
   write(edits: readonly Edit[]): W;
   /** Removes everything under a prefix. For hosts that can do so without listing the records first. */
@@ -84,7 +86,7 @@ export function isPresent(path: Path, entries: readonly Entry[], nowMs: number):
 const PASSED_MAX = 7;
 
 /**
- * Yields the prefix of each group of paths that holds data. `endOf` returns the length of a path's group prefix, and
+ * Yields the prefix of each group of paths that holds data, with the dots of its first record. `endOf` returns the length of a path's group prefix, and
  * `pathOf` converts `after` to a prefix. Small groups are read in one scan. Only a few records of a large group are
  * read.
  */
@@ -94,7 +96,7 @@ export function* groupsIn<W, T>(
   endOf: (path: Path) => number,
   { after, limit = Infinity, reverse }: ScanOptions<T> = {},
   pathOf?: (after: T) => Path,
-): Generator<Path> {
+): Generator<readonly [Path, readonly Entry[]]> {
   const last = endOfPrefix(prefix);
   // Without `after`, start before all paths, or after them in reverse.
   let group = after === undefined ? (reverse ? '\xff' : '\0') : pathOf!(after);
@@ -109,7 +111,7 @@ export function* groupsIn<W, T>(
       if (path.startsWith(group)) {
         if (++passed === PASSED_MAX) break;
       } else if (isPresent(path, entries, host.nowMs())) {
-        yield (group = path.slice(0, endOf(path)));
+        yield [(group = path.slice(0, endOf(path))), entries];
         if (--limit < 1) return;
         passed = 0;
       }

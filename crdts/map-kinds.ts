@@ -19,7 +19,7 @@ export const kindOfName = (field: string): MapKind =>
 /** Yields the names of the fields that hold data, starting after `after`. */
 function* fieldsOf<W>(host: Host<W>, map: Path, after?: string): Generator<string> {
   const endOf = (path: Path): number => endOfName(path, map.length);
-  for (const field of groupsIn(host, map, endOf, { after }, (name) => fieldPrefix(map, name)))
+  for (const [field] of groupsIn(host, map, endOf, { after }, (name) => fieldPrefix(map, name)))
     yield nameAt(field, map.length);
 }
 

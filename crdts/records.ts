@@ -83,8 +83,7 @@ export class Records {
   /** The actor of this run, set by `begin`. Read-only for callers. */
   actor: Actor | null = null;
   readonly #rows: OrderedStore<Row>;
-  /** Number of writes so far. */
-  #writes = 0;
+  #revision: object | undefined;
   readonly lists = new Lists();
   protected readonly dots: DotPaths;
   protected readonly tombstoneDots: OrderedStore<null>;
@@ -115,6 +114,11 @@ export class Records {
     return this.#rows.get(path) ?? EMPTY_ROW;
   }
 
+  /** A token that changes with every write. */
+  get revision(): object {
+    return (this.#revision ??= {});
+  }
+
   /**
    * Yields the rows with `start` <= path < `end`, including rows without dots, in path order or reversed. Reads ahead
    * in small pages, of which the first has `limit` rows. The caller may write while iterating: it sees the current
@@ -123,8 +127,8 @@ export class Records {
   *rows(start: Path, end: Path, reverse = false, limit = ROWS_PAGE_MIN): Generator<readonly [Path, Row]> {
     for (; ; limit = Math.min(2 * limit, ROWS_PAGE_MAX)) {
       const page = Array.from(this.#rows.range(start, end, { reverse, limit }));
-      const writes = this.#writes;
-      for (const row of page) yield writes === this.#writes ? row : [row[0], this.read(row[0])];
+      const { revision } = this;
+      for (const row of page) yield revision === this.#revision ? row : [row[0], this.read(row[0])];
       const last = page.at(-1)?.[0];
       if (last === undefined || page.length < limit) return;
       if (reverse) end = last;
@@ -249,7 +253,7 @@ export class Records {
 
   /** The only method that changes a row. It updates the dot index and the tombstone index with it. */
   protected write(path: Path, before: Row, after: Row): void {
-    this.#writes++;
+    this.#revision = undefined;
     if (before.entries !== after.entries) this.lists.written(path, before.entries, after.entries);
     if (after.entries.length === 0 && after.causalContext === null) this.#rows.delete(path);
     else this.#rows.put(path, after);

@@ -49,8 +49,12 @@ export const registerConflicts = (entries: readonly Entry[], nowMs: number, limi
     .slice(0, limit)
     .map(({ body }) => decodeValue(body));
 
-export const registerValue = (entries: readonly Entry[], nowMs: number): Value | undefined =>
-  registerConflicts(entries, nowMs, 1)[0];
+export function registerValue(entries: readonly Entry[], nowMs: number): Value | undefined {
+  let winner: Entry | undefined;
+  for (const entry of liveEntries(entries, nowMs))
+    if (winner === undefined || byPrecedence(entry, winner) < 0) winner = entry;
+  return winner && decodeValue(winner.body);
+}
 
 /** `expires` is the wall clock time in ms at which the value expires, or 0 for never. */
 export const setRegister = (path: Path, value: Value, expires: number): Edit =>

@@ -146,6 +146,8 @@ export class Following implements WritingHost, Successor {
     return (this.#drafting.draft ?? this.#seen).scan(start, end, reverse);
   }
 
+  readonly revision = undefined;
+
   get lists(): Lists | undefined {
     return (this.#drafting.draft ?? this.#seen).lists;
   }

@@ -38,6 +38,10 @@ export class MovingHost implements WritingHost {
     return this.#host.scan(start, end, reverse);
   }
 
+  get revision(): object | undefined {
+    return this.current?.revision;
+  }
+
   get lists(): Lists | undefined {
     return this.#host.lists;
   }

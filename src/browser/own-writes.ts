@@ -75,6 +75,10 @@ export class OwnWrites implements WritingHost {
     return this.#host.scan(start, end, reverse);
   }
 
+  get revision(): object | undefined {
+    return this.#host.revision;
+  }
+
   get lists(): Lists | undefined {
     return this.#host.lists;
   }

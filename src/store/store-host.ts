@@ -45,7 +45,7 @@ const NOBODY = '\0\0\0\0\0\0\0\0' as Actor;
 /** The part of the host that handles and views use. */
 export type WritingHost = Pick<
   StoreHost,
-  'entries' | 'scan' | 'lists' | 'nowMs' | 'check' | 'positions' | 'write' | 'removeUnder' | 'batch'
+  'entries' | 'scan' | 'revision' | 'lists' | 'nowMs' | 'check' | 'positions' | 'write' | 'removeUnder' | 'batch'
 >;
 
 /** Routes reads and writes to the node or to the current batch. */
@@ -102,6 +102,12 @@ export class StoreHost implements Host<Write> {
   *#rows(start: Path, end: Path, reverse: boolean): Generator<readonly [Path, readonly Entry[]]> {
     for (const [path, { entries }] of this.#engine.rows(start, end, reverse))
       yield [path, this.#removed.seen(path, entries)];
+  }
+
+  /** An open batch, a delete in progress, a failure and closing all change what is read without a write to the engine. */
+  get revision(): object | undefined {
+    const isPlain = this.#drafting.draft === null && this.#removed.size === 0 && this.#node.state === 'open';
+    return isPlain ? this.#engine.revision : undefined;
   }
 
   get lists(): Lists | undefined {

@@ -99,6 +99,10 @@ class DemandingHost implements Host<Write> {
     return this.#store.scan(start, end, reverse);
   }
 
+  get revision(): object | undefined {
+    return this.#store.revision;
+  }
+
   get lists(): Lists | undefined {
     return this.#store.lists;
   }
