@@ -463,7 +463,12 @@ export class Node {
     connection.onMessage = (bytes) => {
       this.meter.bytesReceived += bytes.length;
       if (this.spans !== null) this.#arrivedMs = performance.now();
-      if (this.#links.has(link)) this.#run(() => this.#replica.receive(link, bytes, now()));
+      if (!this.#links.has(link)) return;
+      let hasChanged = true;
+      this.#run(
+        () => (hasChanged = this.#replica.receive(link, bytes, now())),
+        () => hasChanged,
+      );
     };
     connection.onProgress = () => this.#run(() => this.#replica.receiving(link, now()));
     connection.onClose = (code, reason) => {
@@ -479,11 +484,11 @@ export class Node {
   // ---------------------------------------------------------------- the loop
 
   /** Runs an action on the replica, then its effects. */
-  #run(action: () => void): void {
+  #run(action: () => void, hasChanged?: () => boolean): void {
     if (this.#state === 'failed' || this.#state === 'closed') return;
     try {
       action();
-      this.#carryOn();
+      if (hasChanged?.() ?? true) this.#carryOn();
     } catch (error) {
       this.#fail(error);
     }

@@ -176,8 +176,11 @@ export interface ReplicaCore {
    * - `expected`: the nodes known at the dialled address. An unrelated store there is refused (`ClusterMismatch`).
    */
   connect(link: LinkId, now: Now, isDialer?: boolean, proven?: Proven, expected?: Expected): void;
-  /** Handles one whole message as it was sent. Never throws, whatever the bytes. */
-  receive(link: LinkId, bytes: Uint8Array, now: Now): void;
+  /**
+   * Handles one whole message as it was sent. Never throws, whatever the bytes. Returns false for a leaf's routine
+   * heartbeat or check: it has caused no effect or write, and no earlier `nextTickMs`.
+   */
+  receive(link: LinkId, bytes: Uint8Array, now: Now): boolean;
   /** Reports that part of a message has arrived, which counts as a sign of life. */
   receiving(link: LinkId, now: Now): void;
   /** Reports that a connection has closed. Unknown and already closed links are ignored. */

@@ -14,12 +14,14 @@ import { packGone } from '../sync/gone.ts';
 import { LeafTrust } from '../sync/leaf-trust.ts';
 import { PathOrder } from '../sync/path-order.ts';
 import { SecondHop } from '../sync/second-hop.ts';
+import { assign } from '../sync/shared-delivery.ts';
 import { ExpiryTurns } from './expiry-turns.ts';
 import { WriterIds } from './writer-ids.ts';
 import { WallClock } from './wall-clock.ts';
 
 export const memberParts = {
   Answers,
+  assign,
   ExpiryTurns,
   FailureDetector,
   LeafRights,

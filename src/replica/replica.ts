@@ -56,7 +56,7 @@ import { DocumentRescue } from './document-rescue.ts';
 import { Expiry } from './expiry.ts';
 import { Holding } from './holding.ts';
 import { ClusterState } from './joining.ts';
-import { checkIsMember, Leaves } from './leaves.ts';
+import { checkIsMember, isLeaf, Leaves } from './leaves.ts';
 import { type Expected, Meeting } from './meeting.ts';
 import type { MemberParts } from './member-parts.ts';
 import { OwnEvents } from './own-events.ts';
@@ -80,6 +80,9 @@ const PACE: Pace = {
   expiryGraceMs: 60_000,
   scrubMs: 1_000,
 };
+
+/** With more links than this, routine messages to leaves are sent in groups. */
+const CROWD_LINKS = 16;
 
 export class Replica implements ReplicaCore {
   readonly engine: Engine;
@@ -160,6 +163,8 @@ export class Replica implements ReplicaCore {
       isHeldHere: (path) => this.#reach.holds(path),
       inPathOrder: (prefixes) =>
         memberParts === null || options.role === 'leaf' ? null : new memberParts.PathOrder(this.engine, prefixes),
+      assign: (link, dotCount) =>
+        options.role === 'leaf' ? null : (memberParts?.assign(this.#core, link, dotCount) ?? null),
       packGone: (seen, held) => (options.role === 'leaf' ? null : (memberParts?.packGone(seen, held) ?? null)),
       count: (name) => this.#counts.count(name),
       log: (level, message, fields = {}) => this.#effects.push({ type: 'log', level, message, fields }),
@@ -528,14 +533,18 @@ export class Replica implements ReplicaCore {
       this.#meeting.hangUp(link, 'Closing', 'This node is shutting down.');
   }
 
-  receive(id: LinkId, bytes: Uint8Array, now: Now): void {
+  receive(id: LinkId, bytes: Uint8Array, now: Now): boolean {
     this.#enter(now);
     const peer = this.#peers.get(id);
-    if (peer === undefined) return;
+    if (peer === undefined) return true;
     peer.link.heardMs = now.monoMs;
     peer.link.bytesReceived += bytes.length;
     try {
-      this.#take(peer, bytes, now);
+      const frame = decodeFrame(bytes);
+      this.#take(peer, frame, bytes.length, now);
+      // `#advance` visits every link. For each idle leaf's heartbeat, that would cost quadratic time.
+      const isRoutine = frame.message?.type === 'beat' || frame.message?.type === 'check';
+      if (isRoutine && isLeaf(peer.link) && peer.link.isReady && this.#effects.length === 0) return false;
     } catch (error) {
       this.#refuse(peer.link, error);
     }
@@ -543,6 +552,7 @@ export class Replica implements ReplicaCore {
     this.#liveness.taken(peer.link, now);
     if (peer.link.info?.role === 'member') this.#requests.heard(peer.link.info.node);
     this.#advance(now);
+    return true;
   }
 
   receiving(id: LinkId, now: Now): void {
@@ -571,12 +581,11 @@ export class Replica implements ReplicaCore {
     );
   }
 
-  #take(peer: Peer, bytes: Uint8Array, now: Now): void {
-    const frame = decodeFrame(bytes);
+  #take(peer: Peer, frame: Frame, byteCount: number, now: Now): void {
     if (frame.message?.type !== 'part') return this.#takeWhole(peer, frame, now);
     this.#checkNumber(peer, frame.number);
     this.#liveness.heard(peer.link, now);
-    const whole = this.#parts.take(peer.link, frame.message, bytes.length, now.monoMs);
+    const whole = this.#parts.take(peer.link, frame.message, byteCount, now.monoMs);
     if (whole !== null) this.#takeWhole(peer, decodeFrame(whole), now);
   }
 
@@ -809,6 +818,9 @@ export class Replica implements ReplicaCore {
     const { aheadCount } = this.#batches;
     if (this.removals.isDue(aheadCount) || this.#holding.isDue(aheadCount)) return this.#now.monoMs;
     const isSilent = this.#cluster.isSilent;
+    // A tick visits every link, so the heartbeats and checks of many leaves share ten ticks per heartbeat interval.
+    const isCrowded = this.#peers.size > CROWD_LINKS;
+    const grainMs = 100 * this.#core.detector.heartbeatS;
     let next = Math.min(
       this.#sweepMs,
       this.#contents.guard.nextMs(this.#now),
@@ -816,11 +828,12 @@ export class Replica implements ReplicaCore {
       this.#liveness.nextMs(),
     );
     for (const { link, sender } of this.#peers.values()) {
-      if (link.bytesSent > 0) next = Math.min(next, link.beatMs);
+      const routineMs = Math.min(link.bytesSent > 0 ? link.beatMs : next, link.isReady ? link.checkMs : next);
+      next = Math.min(next, isCrowded && isLeaf(link) ? Math.ceil(routineMs / grainMs) * grainMs : routineMs);
       next = Math.min(next, link.heardMs + this.#core.pace.silenceMs);
       const isMute = this.#holding.isMute(link, this.#now);
       if (!isSilent) next = Math.min(next, isMute ? this.#holding.muteUntilMs(link) : sender.nextMs());
-      if (link.isReady) next = Math.min(next, link.checkMs, this.#comparing.nextMs(link));
+      if (link.isReady) next = Math.min(next, this.#comparing.nextMs(link));
     }
     return next;
   }

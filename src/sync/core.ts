@@ -4,6 +4,7 @@
  */
 import type { Effect, Now, Pace, Role } from '../protocol/terms.ts';
 import type { Clock } from '../../crdts/clock.ts';
+import type { Actor } from '../../crdts/dot.ts';
 import type { Engine } from '../../crdts/engine.ts';
 import type { Path } from '../../crdts/path.ts';
 import type { DetectorOptions } from '../cluster/detector.ts';
@@ -12,6 +13,14 @@ import type { Forwarding } from './forwarding.ts';
 import type { Link } from './link.ts';
 import type { PathOrder } from './path-order.ts';
 import type { PeerClock } from './peer-clock.ts';
+
+/** This node's part of a round that several members share. */
+export interface Assignment {
+  /** Whether this node sends the actor's dots first. */
+  readonly isMine: (actor: Actor) => boolean;
+  /** How long to wait without progress before sending the dots of others. */
+  readonly stallMs: number;
+}
 
 export interface Core {
   readonly engine: Engine;
@@ -40,6 +49,8 @@ export interface Core {
   isHeldHere(path: string): boolean;
   /** Reads the records under a leaf's prefixes in path order. Returns null if this node is a leaf. */
   inPathOrder(prefixes: readonly Path[]): PathOrder | null;
+  /** Divides a large round among the members (shared-delivery.ts). Returns null if it is not divided. */
+  assign(link: Link, dotCount: number): Assignment | null;
   /**
    * Encodes `seen` minus `held` compactly (gone.ts). Returns null if that does not fit one message or this node is a
    * leaf.

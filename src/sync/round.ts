@@ -111,6 +111,9 @@ export class Round {
   /** The time until which other nodes may deliver, and the size of `#others` when that time was set. */
   #othersMs: number;
   #othersLeft: number;
+  /** For a round that several members share: how long the others may stall, and when they last made progress. */
+  readonly #stallMs: number;
+  #progressMs: number;
   /** The wait for other nodes is over, and this round sends the rest. */
   #isTakingOver = false;
   /** The list of paths that changed ahead of the walk. */
@@ -143,7 +146,11 @@ export class Round {
     this.#link = link;
     this.#outbox = outbox;
     this.#changedMax = changedMax;
-    target.forEach((actor, from, to) => (this.#isMineToDeliver(actor) ? this.#own : this.#others).add(actor, from, to));
+    const shared = core.assign(link, dotCountOf(target));
+    const isMine = shared?.isMine ?? ((actor: Actor): boolean => this.#isMineToDeliver(actor));
+    target.forEach((actor, from, to) => (isMine(actor) ? this.#own : this.#others).add(actor, from, to));
+    this.#stallMs = shared?.stallMs ?? 0;
+    this.#progressMs = monoMs;
     this.#othersMs = this.#hasOtherPeers() ? this.#whileFrom(monoMs) : monoMs;
     this.#othersLeft = dotCountOf(this.#others);
     // This also works on a leaf: its whole clock is valid for its prefixes, and the peer ignores other paths.
@@ -246,14 +253,21 @@ export class Round {
   #areOthersDelivering({ monoMs }: Now): boolean {
     if (this.#isTakingOver || this.#others.isEmpty) return false;
     const left = dotCountOf(this.#others);
-    if (this.#othersLeft - left < DELIVERED_DOTS) {
+    if (this.#othersLeft - left >= DELIVERED_DOTS) {
+      this.#othersLeft = left;
+      this.#progressMs = monoMs;
+    } else if (monoMs - this.#progressMs >= this.#stallMs || !this.#hasManyLeft()) {
       this.#isTakingOver = true;
       return false;
     }
-    this.#othersLeft = left;
     this.#othersMs = this.#whileFrom(monoMs);
     this.#core.count('round: others are delivering');
     return true;
+  }
+
+  /** Counts only stored dots. Overwritten ones are never delivered, so waiting for them would always end in a stall. */
+  #hasManyLeft(): boolean {
+    return this.#core.engine.walk(this.#others.clone(), DELIVERED_DOTS).length === DELIVERED_DOTS;
   }
 
   /** Sends one frame of records that hold dots of `remaining`, or finds that none are left. */

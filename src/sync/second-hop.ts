@@ -38,6 +38,11 @@ export class SecondHop {
     else this.#heard.set(link, readIds(members));
   }
 
+  /** Whether the peer on `link` can reach the member `node`. True until it reports otherwise. */
+  reaches(link: Link, node: string): boolean {
+    return this.#heard.get(link)?.has(node) ?? true;
+  }
+
   /**
    * Marks further records from this link as new. A returning peer delivers its older records to the other nodes itself.
    */
