@@ -17,7 +17,7 @@ import type { Assignment, Core } from './core.ts';
 import type { Link } from './link.ts';
 
 /** Fewer records than this cost less to send twice than to wait for. */
-const SHARED_DOTS_MIN = 500;
+const SHARED_DOTS_MIN = 1_000;
 /** A stall, in round delays: about a second on a LAN. A peer that is busy applying records advertises them late. */
 const STALL_DELAYS = 7;
 
