@@ -11,6 +11,9 @@
  * Invariant: the intervals of an actor are sorted and non-empty, and neither touch nor overlap.
  * Costs: `has` and `add` are O(log intervals of the actor). Whole-clock operations are O(actors + intervals).
  *
+ * An old store has 100,000 actors, of which a few still write. So the copies of a large clock share an immutable *base*,
+ * and each stores only the actors that it has changed. Copying and comparing such clocks costs only those actors.
+ *
  * Source: Gonçalves et al., *Concise server-wide causality management* (2015), §4; intervals as in Malkhi, Terry
  * (2005).
  */
@@ -26,36 +29,62 @@ type Intervals = number[];
  */
 const SINGLE_BOUNDS_MAX = 128;
 
+/**
+ * A clock with more actors than this shares them with its copies, and stops sharing once it has changed this many. A
+ * higher value makes each copy slower. A lower one makes full copies more frequent.
+ */
+const UNSHARED_ACTORS_MAX = 256;
+
+const NONE: readonly number[] = [];
+
 /** A set of dots that supports membership tests: a clock, or a clock plus a record's causal context. */
 export interface DotSet {
   has(actor: Actor, n: number): boolean;
 }
 
 export class Clock implements DotSet {
-  readonly #actors = new Map<Actor, Intervals>();
+  /** Shared with other clocks, and never changed. */
+  #base: ReadonlyMap<Actor, Intervals> | null = null;
+  /** Overrides the base. An empty array hides an actor of the base. */
+  #actors = new Map<Actor, Intervals>();
+  #actorCount = 0;
+  /** In a large clock: an actor of which `contains` last found dots missing. It is checked first the next time. */
+  #missed: Actor | null = null;
 
   get actorCount(): number {
-    return this.#actors.size;
+    return this.#actorCount;
   }
 
   get isEmpty(): boolean {
-    return this.#actors.size === 0;
+    return this.#actorCount === 0;
+  }
+
+  /** True if reading the whole clock is too slow to do for every record. */
+  get isLarge(): boolean {
+    return this.#actorCount > UNSHARED_ACTORS_MAX;
+  }
+
+  /** True if the two clocks share most of their actors, so that comparing them is cheap. */
+  isCopyOf(other: Clock): boolean {
+    return this.#base !== null && this.#base === other.#base;
   }
 
   has(actor: Actor, n: number): boolean {
-    return covers(this.#actors.get(actor), n, n);
+    return covers(this.boundsOf(actor), n, n);
   }
 
   /** Returns the greatest n of `actor`, or 0 if there is none. */
   max(actor: Actor): number {
-    return this.#actors.get(actor)?.at(-1) ?? 0;
+    return this.boundsOf(actor).at(-1) ?? 0;
   }
 
   /** Adds the dots `from`–`to` (inclusive) of `actor`. Returns true if the clock changed. */
   add(actor: Actor, from: number, to: number = from): boolean {
-    const intervals = this.#actors.get(actor);
-    if (intervals === undefined) {
+    if (this.#base !== null && covers(this.boundsOf(actor), from, to)) return false;
+    const intervals = this.#writable(actor);
+    if (intervals === undefined || intervals.length === 0) {
       this.#actors.set(actor, [from, to]);
+      this.#actorCount++;
     } else {
       const last = intervals.length - 1;
       // The common case by far: the actor's next event.
@@ -67,16 +96,43 @@ export class Clock implements DotSet {
   }
 
   remove(actor: Actor, from: number, to: number = from): void {
-    const intervals = this.#actors.get(actor);
-    if (intervals === undefined) return;
+    const intervals = this.#writable(actor);
+    if (intervals === undefined || intervals.length === 0) return;
     cut(intervals, from, to);
-    if (intervals.length === 0) this.#actors.delete(actor);
+    if (intervals.length > 0) return;
+    this.#actorCount--;
+    if (this.#base?.has(actor) !== true) this.#actors.delete(actor);
+  }
+
+  /** Returns the actor's intervals in an array that no other clock shares. */
+  #writable(actor: Actor): Intervals | undefined {
+    const own = this.#actors.get(actor);
+    if (own !== undefined || this.#base === null) return own;
+    if (this.#actors.size >= UNSHARED_ACTORS_MAX) {
+      const all = new Map<Actor, Intervals>();
+      for (const each of this.actors()) all.set(each, this.boundsOf(each).slice());
+      this.#actors = all;
+      this.#base = null;
+      return all.get(actor);
+    }
+    const copy = this.#base.get(actor)?.slice();
+    if (copy !== undefined) this.#actors.set(actor, copy);
+    return copy;
+  }
+
+  /** Returns the actors for which this clock may have dots that `other` lacks. */
+  #actorsBeyond(other: Clock): Iterable<Actor> {
+    if (!this.isCopyOf(other)) return this.actors();
+    return new Set([...this.#actors.keys(), ...other.#actors.keys()]);
   }
 
   addAll(other: Clock): void {
     if (other === this) return;
-    for (const [actor, more] of other.#actors)
-      this.#addInOrder(actor, more, more.length > SINGLE_BOUNDS_MAX ? this.#takeFrom(actor, more[0] as number) : []);
+    if (this.isEmpty && other.isLarge) return this.#become(other.clone());
+    for (const actor of other.#actorsBeyond(this)) {
+      const more = other.boundsOf(actor);
+      this.#addInOrder(actor, more, more.length > SINGLE_BOUNDS_MAX ? this.#takeFrom(actor, more[0] as number) : NONE);
+    }
   }
 
   /** Removes and returns the intervals that end at or after `n`. */
@@ -88,7 +144,7 @@ export class Clock implements DotSet {
   }
 
   /** Merges two sorted lists into the clock. After `#takeFrom`, every interval is appended, so nothing shifts. */
-  #addInOrder(actor: Actor, one: Intervals, other: Intervals): void {
+  #addInOrder(actor: Actor, one: readonly number[], other: readonly number[]): void {
     for (let i = 0, j = 0; i < one.length || j < other.length; )
       if (j === other.length || (one[i] ?? Infinity) < (other[j] as number))
         this.add(actor, one[i++] as number, one[i++]);
@@ -97,6 +153,7 @@ export class Clock implements DotSet {
 
   removeAll(other: Clock): void {
     if (other === this) return this.clear();
+    if (this.isCopyOf(other)) return this.#become(this.minus(other));
     // Iterate over the smaller clock. One often has a handful of actors and the other thousands of ended ones.
     for (const actor of [...(other.actorCount < this.actorCount ? other : this).actors()]) {
       const cuts = other.boundsOf(actor);
@@ -107,19 +164,45 @@ export class Clock implements DotSet {
   }
 
   clear(): void {
+    this.#base = null;
     this.#actors.clear();
+    this.#actorCount = 0;
+  }
+
+  /** Takes over the contents of a clock that nobody else uses. */
+  #become(other: Clock): void {
+    this.clear();
+    this.#base = other.#base;
+    this.#actors = other.#actors;
+    this.#actorCount = other.#actorCount;
   }
 
   clone(): Clock {
+    if (this.#base === null && this.isLarge) {
+      this.#base = this.#actors;
+      this.#actors = new Map();
+    }
     const copy = new Clock();
+    copy.#base = this.#base;
+    copy.#actorCount = this.#actorCount;
+    copy.#missed = this.#missed;
     for (const [actor, intervals] of this.#actors) copy.#actors.set(actor, intervals.slice());
     return copy;
   }
 
   /** Returns a new clock with the dots of this one that `other` lacks. */
   minus(other: Clock): Clock {
-    const rest = this.clone();
-    rest.removeAll(other);
+    if (other.#actorCount < this.#actorCount / 2 && !this.isCopyOf(other)) {
+      const rest = this.clone();
+      rest.removeAll(other);
+      return rest;
+    }
+    const rest = new Clock();
+    for (const actor of this.#actorsBeyond(other)) {
+      const intervals = difference(this.boundsOf(actor), other.boundsOf(actor));
+      if (intervals.length > 0) rest.#actors.set(actor, intervals);
+    }
+    rest.#actorCount = rest.#actors.size;
     return rest;
   }
 
@@ -129,12 +212,24 @@ export class Clock implements DotSet {
   }
 
   contains(other: Clock): boolean {
-    for (const [actor, wanted] of other.#actors) {
-      const mine = this.#actors.get(actor);
-      for (let i = 0; i < wanted.length; i += 2) {
-        if (!covers(mine, wanted[i] as number, wanted[i + 1] as number)) return false;
-      }
+    if (other.#actorCount > this.#actorCount) return false;
+    if (other.#missed !== null && !this.#hasAllOf(other, other.#missed)) return false;
+    let isContained = true;
+    for (const actor of other.#actorsBeyond(this)) {
+      if (this.#hasAllOf(other, actor)) continue;
+      if (!other.isLarge) return false;
+      // Actors tend to arrive in this order, so the last one stays missing the longest.
+      other.#missed = actor;
+      isContained = false;
     }
+    return isContained;
+  }
+
+  #hasAllOf(other: Clock, actor: Actor): boolean {
+    const wanted = other.boundsOf(actor);
+    const mine = this.boundsOf(actor);
+    for (let i = 0; i < wanted.length; i += 2)
+      if (!covers(mine, wanted[i] as number, wanted[i + 1] as number)) return false;
     return true;
   }
 
@@ -143,19 +238,36 @@ export class Clock implements DotSet {
   }
 
   actors(): IterableIterator<Actor> {
-    return this.#actors.keys();
+    return this.#base === null ? this.#actors.keys() : this.#actorsOver(this.#base, this.#actors);
+  }
+
+  *#actorsOver(base: ReadonlyMap<Actor, Intervals>, changed: ReadonlyMap<Actor, Intervals>): Generator<Actor> {
+    for (const actor of base.keys()) if (this.boundsOf(actor).length > 0) yield actor;
+    for (const actor of changed.keys()) if (!base.has(actor) && this.boundsOf(actor).length > 0) yield actor;
   }
 
   /** Calls `visit` for every interval, with inclusive bounds. `visit` must not change the clock. */
   forEach(visit: (actor: Actor, from: number, to: number) => void): void {
-    for (const [actor, intervals] of this.#actors) {
+    this.#forEachActor((intervals, actor) => {
       for (let i = 0; i < intervals.length; i += 2) visit(actor, intervals[i] as number, intervals[i + 1] as number);
-    }
+    });
+  }
+
+  /** Visits the actors in the order of `actors`, but faster. */
+  #forEachActor(visit: (intervals: Intervals, actor: Actor) => void): void {
+    const base = this.#base;
+    const changed = this.#actors;
+    if (base === null) return changed.forEach(visit);
+    base.forEach((shared, actor) => {
+      const intervals = changed.get(actor) ?? shared;
+      if (intervals.length > 0) visit(intervals, actor);
+    });
+    changed.forEach((intervals, actor) => base.has(actor) || visit(intervals, actor));
   }
 
   /** Returns the flat bounds of one actor's intervals. This is the internal array: read it before the clock changes. */
   boundsOf(actor: Actor): readonly number[] {
-    return this.#actors.get(actor) ?? [];
+    return this.#actors.get(actor) ?? this.#base?.get(actor) ?? NONE;
   }
 
   /** Returns a copy of one actor's intervals, with inclusive bounds. */
@@ -172,8 +284,8 @@ export class Clock implements DotSet {
    * dots.
    */
   firstRun(actor: Actor, gapMax: number): { from: number; to: number } | null {
-    const intervals = this.#actors.get(actor);
-    if (intervals === undefined) return null;
+    const intervals = this.boundsOf(actor);
+    if (intervals.length === 0) return null;
     let end = 1;
     while (end + 2 < intervals.length && (intervals[end + 1] as number) - (intervals[end] as number) - 1 <= gapMax)
       end += 2;
@@ -182,28 +294,33 @@ export class Clock implements DotSet {
 
   get intervalCount(): number {
     let count = 0;
-    for (const intervals of this.#actors.values()) count += intervals.length / 2;
+    this.#forEachActor((intervals) => (count += intervals.length / 2));
     return count;
   }
 
   /** An actor without gaps takes about 12 bytes: 8 for its id and the rest for a variable-length interval. */
   write(writer: Writer): void {
-    writer.varint(this.#actors.size);
-    for (const [actor, intervals] of this.#actors) {
+    writer.varint(this.#actorCount);
+    this.#forEachActor((intervals, actor) => {
       writer.byteString(actor);
       writeIntervals(writer, intervals);
-    }
+    });
   }
 
-  static read(reader: Reader): Clock {
-    const clock = new Clock();
+  /** Reads into `clock`, which must be new. */
+  static read(reader: Reader, clock = new Clock()): Clock {
     const count = reader.varint();
-    for (let i = 0; i < count; i++) {
-      const actor = reader.byteString(8) as Actor;
-      refuseUnless(!clock.#actors.has(actor), 'a clock');
-      clock.#actors.set(actor, readIntervals(reader));
-    }
+    for (let i = 0; i < count; i++) clock.#actors.set(reader.byteString(8) as Actor, readIntervals(reader));
+    refuseUnless(clock.#actors.size === count, 'a clock');
+    clock.#actorCount = count;
     return clock;
+  }
+
+  /** The number of dots. */
+  get dotCount(): number {
+    let count = 0;
+    this.forEach((_, from, to) => (count += to - from + 1));
+    return count;
   }
 }
 
@@ -214,11 +331,7 @@ export function* dotsOf(clock: Clock): Generator<Dot> {
   }
 }
 
-export function dotCountOf(clock: Clock): number {
-  let count = 0;
-  clock.forEach((_, from, to) => (count += to - from + 1));
-  return count;
-}
+export const dotCountOf = (clock: Clock): number => clock.dotCount;
 
 /** Returns the parts of `from`–`to` of `actor` that are not in `clock`, in order. */
 export function gapsIn(clock: Clock, actor: Actor, from: number, to: number): { from: number; to: number }[] {
@@ -260,7 +373,7 @@ export function roughlyMinus(all: Clock, known: Clock): Clock {
 const PIECES_MAX = 16;
 
 /** Returns the intervals of `all` minus `less`. */
-function difference(all: Intervals, less: readonly number[]): Intervals {
+function difference(all: readonly number[], less: readonly number[]): Intervals {
   const rest: Intervals = [];
   for (let i = 0; i < all.length; i += 2) {
     const to = all[i + 1] as number;
@@ -303,7 +416,8 @@ function readIntervals(reader: Reader): Intervals {
     last = to;
   }
   refuseUnless(last > 0, 'a clock');
-  return intervals;
+  // An array that has grown reserves room for 17 numbers. A copy has no spare room.
+  return intervals.slice();
 }
 
 /** Returns the (even) index of the first interval whose end is >= n, or the array length if there is none. */
@@ -318,8 +432,7 @@ function firstEndingAtOrAfter(intervals: readonly number[], n: number): number {
   return low;
 }
 
-function covers(intervals: Intervals | undefined, from: number, to: number): boolean {
-  if (intervals === undefined) return false;
+function covers(intervals: readonly number[], from: number, to: number): boolean {
   const at = firstEndingAtOrAfter(intervals, to);
   return at < intervals.length && (intervals[at] as number) <= from;
 }

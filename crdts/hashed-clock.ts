@@ -14,83 +14,130 @@ import type { Actor } from './dot.ts';
 /** Two unsigned 32-bit numbers; equal clocks have equal hashes. */
 export type ClockHash = readonly [high: number, low: number];
 
-/**
- * A clock that maintains its hash incrementally. `hashOf` only rehashes the actors that changed since the last call.
- */
+/** A sum with one term per actor of a clock. */
+export interface ClockSum {
+  /** Adds or subtracts the term for one interval list. `bounds` is flat and not empty. */
+  add(actor: Actor, bounds: readonly number[], sign: 1 | -1): void;
+}
+
+/** A clock that maintains its hash and other sums. Reading one costs only the actors that changed since the last read. */
 export class HashedClock extends Clock {
-  readonly #shares = new Map<Actor, ClockHash>();
+  readonly #sums = new Map<new () => ClockSum, ClockSum>();
+  /** Actors whose terms are not in the sums. */
   readonly #stale = new Set<Actor>();
-  #sum: ClockHash = [0, 0];
 
   override add(actor: Actor, from: number, to: number = from): boolean {
-    const grew = super.add(actor, from, to);
-    if (grew) this.#stale.add(actor);
-    return grew;
+    this.#willChange(actor);
+    return super.add(actor, from, to);
   }
 
   override remove(actor: Actor, from: number, to: number = from): void {
+    this.#willChange(actor);
     super.remove(actor, from, to);
-    this.#stale.add(actor);
   }
 
   override clear(): void {
-    for (const actor of this.actors()) this.#stale.add(actor);
+    this.#sums.clear();
+    this.#stale.clear();
     super.clear();
   }
 
-  hash(): ClockHash {
-    let [high, low] = this.#sum;
-    for (const actor of this.#stale) {
-      const before = this.#shares.get(actor) ?? [0, 0];
-      const after = hashOfActor(this, actor);
-      high = (high - before[0] + after[0]) >>> 0;
-      low = (low - before[1] + after[1]) >>> 0;
-      if (this.max(actor) > 0) this.#shares.set(actor, after);
-      else this.#shares.delete(actor);
-    }
+  override get dotCount(): number {
+    return this.sum(DotCount).count;
+  }
+
+  #willChange(actor: Actor): void {
+    if (this.#sums.size === 0 || this.#stale.has(actor)) return;
+    this.#stale.add(actor);
+    this.#addTerms(actor, -1);
+  }
+
+  #addTerms(actor: Actor, sign: 1 | -1): void {
+    const bounds = this.boundsOf(actor);
+    if (bounds.length > 0) for (const sum of this.#sums.values()) sum.add(actor, bounds, sign);
+  }
+
+  /** Returns the sum of this kind, which is valid until the clock changes. The first call reads the whole clock. */
+  sum<Sum extends ClockSum>(kind: new () => Sum): Sum {
+    for (const actor of this.#stale) this.#addTerms(actor, 1);
     this.#stale.clear();
-    this.#sum = [high, low];
-    return this.#sum;
+    if (!this.#sums.has(kind)) this.#sums.set(kind, sumOver(this, new kind()));
+    return this.#sums.get(kind) as Sum;
+  }
+}
+
+/** Adds the terms of all actors of `clock` to `sum`, and returns it. */
+export function sumOver<Sum extends ClockSum>(clock: Clock, sum: Sum): Sum {
+  for (const actor of clock.actors()) sum.add(actor, clock.boundsOf(actor), 1);
+  return sum;
+}
+
+/** Returns a sum over any clock, without reading all of it if it is a `HashedClock`. */
+export const sumOf = <Sum extends ClockSum>(clock: Clock, kind: new () => Sum): Sum =>
+  clock instanceof HashedClock ? clock.sum(kind) : sumOver(clock, new kind());
+
+class DotCount implements ClockSum {
+  /** A number would lose precision for good once a peer has claimed a huge interval. */
+  #count = 0n;
+
+  get count(): number {
+    return Number(this.#count);
+  }
+
+  add(_: Actor, bounds: readonly number[], sign: 1 | -1): void {
+    let count = 0;
+    for (let i = 0; i < bounds.length; i += 2) count += (bounds[i + 1] as number) - (bounds[i] as number) + 1;
+    this.#count += BigInt(sign * count);
+  }
+}
+
+/** The hash of the actors that were added to it. */
+export class Hash implements ClockSum {
+  high = 0;
+  low = 0;
+
+  add(actor: Actor, bounds: readonly number[], sign: 1 | -1): void {
+    let high = 0x9e3779b9 | 0;
+    let low = 0x85ebca6b | 0;
+    for (let i = -actor.length; i < 2 * bounds.length; i++) {
+      // The words are the bytes of the actor, then the low and high half of each bound.
+      const word = i < 0 ? actor.charCodeAt(actor.length + i) : (bounds[i >> 1] as number) / (i & 1 ? 2 ** 32 : 1);
+      // Two lanes of a multiply-xorshift mix (constants of MurmurHash3).
+      let a = Math.imul(high ^ word, 0xcc9e2d51);
+      a = Math.imul((a << 15) | (a >>> 17), 0x1b873593);
+      const b = (Math.imul(low ^ word, 0x38b34ae5) + a) | 0;
+      low = (Math.imul((b << 13) | (b >>> 19), 5) + 0x561ccd1b) | 0;
+      a ^= low >>> 16;
+      a = Math.imul(a ^ (a >>> 16), 0x85ebca6b);
+      high = a ^ (a >>> 13);
+    }
+    this.high = (this.high + sign * high) >>> 0;
+    this.low = (this.low + sign * low) >>> 0;
   }
 }
 
 export function hashOf(clock: Clock): ClockHash {
-  if (clock instanceof HashedClock) return clock.hash();
-  let [high, low] = [0, 0];
-  for (const actor of clock.actors()) {
-    const share = hashOfActor(clock, actor);
-    high = (high + share[0]) >>> 0;
-    low = (low + share[1]) >>> 0;
-  }
+  const { high, low } = sumOf(clock, Hash);
   return [high, low];
 }
 
 /** Returns one actor's term of the hash, or [0, 0] if the actor is not in the clock. */
 export function hashOfActor(clock: Clock, actor: Actor): ClockHash {
-  const intervals = clock.intervalsOf(actor);
-  if (intervals.length === 0) return [0, 0];
-  let high = 0x9e3779b9;
-  let low = 0x85ebca6b;
-  const take = (word: number): void => {
-    [high, low] = mix(high, low, word);
-  };
-  for (let i = 0; i < actor.length; i++) take(actor.charCodeAt(i));
-  for (const { from, to } of intervals) {
-    for (const bound of [from, to]) {
-      take(bound >>> 0);
-      take(Math.floor(bound / 0x100000000));
-    }
-  }
-  return [high, low];
+  const hash = new Hash();
+  const bounds = clock.boundsOf(actor);
+  if (bounds.length > 0) hash.add(actor, bounds, 1);
+  return [hash.high, hash.low];
 }
 
-/** Two lanes of a multiply-xorshift mix (constants of MurmurHash3). */
-function mix(high: number, low: number, word: number): [number, number] {
-  let a = Math.imul(high ^ word, 0xcc9e2d51);
-  a = Math.imul((a << 15) | (a >>> 17), 0x1b873593);
-  let b = Math.imul(low ^ word, 0x38b34ae5) + a;
-  b = Math.imul((b << 13) | (b >>> 19), 5) + 0x561ccd1b;
-  a ^= b >>> 16;
-  a = Math.imul(a ^ (a >>> 16), 0x85ebca6b);
-  return [(a ^ (a >>> 13)) >>> 0, b >>> 0];
+/** The hash as 8 bytes. */
+export function hashBytes(clock: Clock): Uint8Array {
+  const bytes = new Uint8Array(8);
+  const lanes = hashOf(clock);
+  for (let i = 0; i < 8; i++) bytes[i] = (lanes[i >> 2] as number) >>> (24 - 8 * (i & 3));
+  return bytes;
+}
+
+export function isHashOf(hash: Uint8Array, clock: Clock): boolean {
+  const mine = hashBytes(clock);
+  return hash.length === mine.length && hash.every((byte, i) => byte === mine[i]);
 }

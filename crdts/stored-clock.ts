@@ -29,8 +29,8 @@ export class StoredClock {
   #isReplaced = false;
 
   /**
-   * `space` is a key prefix reserved for this clock. Adds the stored dots to `clock`, and persists `clock` from then
-   * on.
+   * `space` is a key prefix reserved for this clock. Adds the stored dots to `clock`, which must be new, and persists
+   * it from then on.
    */
   constructor(store: OrderedStore, space: string, clock: Clock) {
     this.clock = clock;
@@ -38,7 +38,7 @@ export class StoredClock {
     this.#packedKey = `${space}\x00`;
     this.#entryPrefix = `${space}\x01`;
     const packed = store.get(this.#packedKey);
-    if (packed !== undefined) this.clock.addAll(Clock.read(new Reader(packed)));
+    if (packed !== undefined) Clock.read(new Reader(packed), clock);
     for (const [key, value] of store.range(this.#entryPrefix, endOfKeys(this.#entryPrefix))) {
       const actor = key.slice(this.#entryPrefix.length) as Actor;
       this.clock.addAll(Clock.read(new Reader(value)));
@@ -54,7 +54,8 @@ export class StoredClock {
 
   addAll(more: Clock): void {
     this.clock.addAll(more);
-    for (const actor of more.actors()) this.#changed.add(actor);
+    if (more.actorCount > this.#singleMax) this.#isReplaced = true;
+    else for (const actor of more.actors()) this.#changed.add(actor);
   }
 
   /**
@@ -66,10 +67,14 @@ export class StoredClock {
     this.#isReplaced = true;
   }
 
+  get #singleMax(): number {
+    return SINGLE_ENTRIES_MAX + this.clock.actorCount / 16;
+  }
+
   /** Writes what changed since the last call. */
   save(writer: Writer): void {
-    for (const actor of this.#changed) this.#single.add(actor);
-    if (this.#isReplaced || this.#single.size > SINGLE_ENTRIES_MAX + this.clock.actorCount / 16) {
+    if (!this.#isReplaced) for (const actor of this.#changed) this.#single.add(actor);
+    if (this.#isReplaced || this.#single.size > this.#singleMax) {
       this.clock.write(writer.reset());
       this.#store.put(this.#packedKey, writer.finish());
       for (const actor of this.#single) this.#store.delete(this.#entryPrefix + actor);

@@ -69,10 +69,10 @@ describe('clocks with many gaps', () => {
     const property = fc.property(mixed, mixed, fc.constantFrom('add', 'remove'), (first, second, how) => {
       const [atOnce, singly] = [new HashedClock(), first.clone()];
       atOnce.addAll(first);
-      atOnce.hash();
+      hashOf(atOnce);
       atOnce[`${how}All`](second);
       second.forEach((actor, from, to) => singly[how](actor, from, to));
-      expect([encode(atOnce), atOnce.hash()]).toEqual([encode(singly), hashOf(singly)]);
+      expect([encode(atOnce), hashOf(atOnce)]).toEqual([encode(singly), hashOf(singly)]);
     });
     fc.assert(property, { numRuns: runs(100), seed: 13 });
   });
