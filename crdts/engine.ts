@@ -20,7 +20,7 @@
  *     g dot → ""              tombstones
  *     x expiry path → ""      records with a time to live
  *     e path → ""             rows without dots, kept only for their causal context
- *     s number → clock        a causal context shared by the records that arrived in one message
+ *     s number → clock        shared causal contexts (shared-contexts.ts)
  *     c…                      the clock
  *     f…                      the GC watermarks: per actor, the highest dot whose tombstone may have been dropped
  *     u                       the next number for an `s` key, and the union of all causal contexts
@@ -48,6 +48,7 @@ import {
   writeRow,
 } from './record.ts';
 import { dotOfKey, type Edit, type HeldDot, keyOfDot, keyOfNumber, numberOfKey, Records } from './records.ts';
+import { SharedContexts } from './shared-contexts.ts';
 import type { OrderedStore } from './store.ts';
 import { StoredClock } from './stored-clock.ts';
 import { StoredMap, type ValueCodec } from './stored-map.ts';
@@ -105,13 +106,6 @@ function checkCounter(path: Path, { entries }: Row): void {
     readStored(path, () => typeOf(path) === 'counter' && counterValue(entries));
 }
 
-const CLOCK: ValueCodec<Clock> = {
-  encode(clock) {
-    clock.write(writer.reset());
-    return writer.finish();
-  },
-  decode: (bytes) => Clock.read(new Reader(bytes)),
-};
 const NOTHING: ValueCodec<null> = { encode: () => NO_BYTES, decode: () => null };
 
 /**
@@ -129,13 +123,7 @@ export class Engine extends Records {
   readonly #observer: EngineObserver;
   readonly #storedClock: StoredClock;
   readonly #storedWatermarks: StoredClock;
-  /** Shared causal contexts by number, mirroring the store. */
-  readonly #shared = new Map<number, Clock>();
-  /**
-   * Numbers are never reused, even after a restart, because rows keep the numbers of contexts that were pruned long
-   * ago.
-   */
-  #sharedNext = 1;
+  readonly #shared: SharedContexts;
   /**
    * Every dot that is in some row's causal context and not in the clock. May also contain dots that are in the clock.
    */
@@ -149,7 +137,6 @@ export class Engine extends Records {
   readonly #dotIndex: DotIndex;
   readonly #readRows: StoredMap<Row>;
   readonly #storedRows: StoredMap<Row | null>;
-  readonly #causalContexts: StoredMap<Clock>;
   readonly #unionKey: string;
   readonly #earlier: EarlierClocks;
   #fallCount = 0;
@@ -173,7 +160,7 @@ export class Engine extends Records {
     this.#expiries = new StoredMap(store, space('x'), NOTHING);
     this.#empty = new StoredMap(store, space('e'), NOTHING);
     this.#storedRows = new StoredMap(store, space('r'), { encode: () => NO_BYTES, decode: decodeRow });
-    this.#causalContexts = new StoredMap(store, space('s'), CLOCK);
+    this.#shared = new SharedContexts(store, space('s'));
     this.#unionKey = space('u');
     this.#earlier = new EarlierClocks(store, space('w'));
     this.#storedClock = new StoredClock(store, space('c'), this.clock);
@@ -181,11 +168,9 @@ export class Engine extends Records {
     const union = store.get(this.#unionKey);
     if (union !== undefined) {
       const reader = new Reader(union);
-      this.#sharedNext = reader.varint();
+      this.#shared.next = reader.varint();
       this.#uncovered.addAll(Clock.read(reader));
     }
-    for (const [key, causalContext] of this.#causalContexts.range('', KEYS_END))
-      this.#shared.set(numberOfKey(key), causalContext);
   }
 
   /**
@@ -266,7 +251,7 @@ export class Engine extends Records {
 
   #resolve(causalContext: CausalContext): Clock | null {
     // An unknown number belongs to a context that was pruned because the clock contains it.
-    return typeof causalContext === 'number' ? (this.#shared.get(causalContext) ?? null) : causalContext;
+    return typeof causalContext === 'number' ? this.#shared.get(causalContext) : causalContext;
   }
 
   // ---------------------------------------------------------------- detecting corruption
@@ -350,9 +335,12 @@ export class Engine extends Records {
     const unsent = ahead.clone();
     // Exclude omitted dots too. If the sender is wrong to assume that the clock has one, this replica must not claim to
     // have seen it.
-    for (const { entries } of records) for (const { actor, n } of entries) unsent.remove(actor, n);
-    const beyond = this.#lacking(unsent);
-    const isMany = records.length >= SHARED_CAUSAL_CONTEXT_RECORDS_MIN;
+    for (const { entries } of records)
+      for (const { kind, actor, n } of entries)
+        if (!ahead.isLarge || (kind === 'omitted' && !this.clock.has(actor, n))) unsent.remove(actor, n);
+    // A large context may keep dots that the clock has. It then stays a cheap copy of the previous one.
+    const beyond = ahead.isLarge ? unsent : this.#lacking(unsent);
+    const isMany = ahead.isLarge || records.length >= SHARED_CAUSAL_CONTEXT_RECORDS_MIN;
     // Maps an old shared context to its extension, so records keep sharing. Several members may send the same records
     // at once.
     const shared = new Map<CausalContext, CausalContext>();
@@ -442,11 +430,7 @@ export class Engine extends Records {
   /** Drops the causal contexts that the clock contains, and the rows that were kept only for them. */
   prune(): void {
     this.#earlier.prune(this.clock);
-    for (const [number, causalContext] of this.#shared) {
-      if (!this.clock.contains(causalContext)) continue;
-      this.#shared.delete(number);
-      this.#causalContexts.delete(keyOfNumber(number));
-    }
+    this.#shared.prune(this.clock);
     if (this.#mayHaveEmpty) this.#dropEmpty();
   }
 
@@ -580,7 +564,7 @@ export class Engine extends Records {
     if (!this.#isUncoveredChanged) return;
     this.#isUncoveredChanged = false;
     this.#uncovered = this.#lacking(this.#uncovered);
-    writer.reset().varint(this.#sharedNext);
+    writer.reset().varint(this.#shared.next);
     this.#uncovered.write(writer);
     this.store.put(this.#unionKey, writer.finish());
   }
@@ -619,10 +603,9 @@ export class Engine extends Records {
   }
 
   #share(causalContext: Clock): number {
-    const number = this.#sharedNext++;
-    this.#shared.set(number, causalContext);
-    this.#causalContexts.put(keyOfNumber(number), causalContext);
-    this.#uncover(causalContext);
+    const { next } = this.#shared;
+    const { number, dots } = this.#shared.add(causalContext);
+    if (this.#shared.next !== next) this.#uncover(dots);
     return number;
   }
 
@@ -635,7 +618,9 @@ export class Engine extends Records {
   protected override write(path: Path, before: Row, next: Row): void {
     // A causal context that the clock contains is redundant, and would keep an empty row alive.
     const isPruned = next.causalContext !== null && this.#unpruned(next.causalContext) === null;
-    const after = isPruned ? { entries: next.entries, causalContext: null } : next;
+    let after = isPruned ? { entries: next.entries, causalContext: null } : next;
+    if (after.causalContext instanceof Clock && after.causalContext.isLarge)
+      after = { entries: after.entries, causalContext: this.#share(after.causalContext) };
     super.write(path, before, after);
     if (after.causalContext instanceof Clock) this.#uncover(after.causalContext);
     this.#note(path, before, after);

@@ -17,6 +17,7 @@ export type ErrorCode =
   | 'BodyTooLarge'
   | 'Cancelled'
   | 'ChangesOutOfOrder'
+  | 'ClocksDiffer'
   | 'ClockTooLarge'
   | 'ClockWrong'
   | 'Closing'

@@ -143,7 +143,7 @@ export class Records {
    */
   walk(remaining: Clock, limit: number): HeldDot[] {
     const found: HeldDot[] = [];
-    for (const actor of [...remaining.actors()]) {
+    for (const actor of remaining.actors()) {
       for (;;) {
         const run = remaining.firstRun(actor, WALK_GAP_MAX);
         if (run === null) break;

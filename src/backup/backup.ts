@@ -28,7 +28,8 @@ import type { OrderedStore } from '../../crdts/store.ts';
 import type { Snapshot } from '../storage/contract.ts';
 import { sha256 } from '../system/hash.ts';
 import { Fingerprint } from '../repair/fingerprint.ts';
-import { pathOfNode, readRecord, savedIdentity } from '../cluster/identity.ts';
+import { savedIdentity } from '../cluster/identity.ts';
+import { pathOfNode, readRecord } from '../cluster/node-record.ts';
 import { encodeNote, RemovalNotes } from '../replica/removal-notes.ts';
 
 /** Limits for one piece of records, which is read in one step of about 2 ms. */

@@ -42,7 +42,8 @@ import { HearsayError } from '../../crdts/error.ts';
 import { keysPrefix, type Path, SYSTEM } from '../../crdts/path.ts';
 import type { Entry, SentRecord } from '../../crdts/record.ts';
 import { holdsAll, type Prefixes } from './prefixes.ts';
-import { type Identity, NODES, pathOfNode, readRecord, REMOVALS } from './identity.ts';
+import { type Identity } from './identity.ts';
+import { NODES, pathOfNode, readRecord, REMOVALS } from './node-record.ts';
 
 /** The claims of a token. */
 export interface Grant {

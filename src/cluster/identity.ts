@@ -20,46 +20,23 @@ import { Reader, Writer } from '../../crdts/bytes.ts';
 import { type Actor, actorFrom, type Dot } from '../../crdts/dot.ts';
 import type { Engine } from '../../crdts/engine.ts';
 import { HearsayError } from '../../crdts/error.ts';
-import { endOfPrefix, type Path, SYSTEM } from '../../crdts/path.ts';
+import type { Path } from '../../crdts/path.ts';
 import { Clock } from '../../crdts/clock.ts';
 import type { Row } from '../../crdts/record.ts';
-import {
-  ADDRESS_CHARS_MAX,
-  ADDRESSES_MAX,
-  isCurrent,
-  isEstablished,
-  MEMBER_STATUSES,
-  type MemberEntry,
-  type MemberStatus,
-  mergeEntries,
-} from './membership.ts';
+import { isCurrent, isEstablished, MEMBER_STATUSES, type MemberEntry } from './membership.ts';
+import { encodeRuns, type NodeRecord, pathOfNode, REMOVALS, type Run } from './node-record.ts';
+import { NodeTable } from './node-table.ts';
 import { holdsAll, type Prefixes } from './prefixes.ts';
 import { readMark } from '../../crdts/types/counter.ts';
 import { decodeValue, encodeValue, setRegister } from '../../crdts/types/register.ts';
 import type { OrderedStore } from '../../crdts/store.ts';
 import type { Value } from '../../crdts/value.ts';
 
-/** One run of one node. */
-export interface Run {
-  readonly actor: Actor;
-  readonly sinceMs: number;
-  /**
-   * The run's last event number, as known when the node started its next run. 0 if the run is not known to have ended.
-   */
-  readonly ended: number;
-}
-
 /** The node id and actor under which a leaf writes. */
 export interface WriterId {
   /** 32 hexadecimal digits. */
   readonly node: string;
   readonly actor: Actor;
-}
-
-export interface NodeRecord {
-  readonly entry: MemberEntry;
-  /** Oldest first. */
-  readonly runs: readonly Run[];
 }
 
 /** How many earlier runs stay listed after their data is gone, so that recent actors can still be identified. */
@@ -78,9 +55,6 @@ const MARKS_READ = 1_000;
 const LEAF_RUNS_MAX = 4_096;
 
 export const IDENTITY_KEY = 'midentity';
-/** The path prefixes of node records and removal records. The node id follows the prefix. */
-export const NODES: Path = `${SYSTEM}n`;
-export const REMOVALS: Path = `${SYSTEM}x`;
 
 /** The status and addresses that this node wants to advertise. */
 type Intent = Pick<MemberEntry, 'status' | 'addresses'>;
@@ -126,10 +100,9 @@ export class Identity {
   #interests: Prefixes;
   /** Earlier actors of this node that it has stopped completing rounds for. */
   #disowned: ReadonlySet<Actor>;
-  #nodes: Map<string, NodeRecord> | null = null;
-  /** Node records that changed after `#nodes` was built. */
-  readonly #changed = new Set<Path>();
-  #nodeOfActor = new Map<Actor, string>();
+  readonly #nodes: NodeTable;
+  /** The actors of `record`, which is this node's. */
+  #own: { readonly record: NodeRecord | undefined; readonly actors: ReadonlySet<Actor> } | null = null;
   #intent: Intent;
   /** True if the node returned under a new id after removal and has not yet caught up with a current member. */
   #isRejoining: boolean;
@@ -141,6 +114,7 @@ export class Identity {
   constructor(engine: Engine, options: IdentityOptions) {
     this.#engine = engine;
     this.#options = options;
+    this.#nodes = new NodeTable(engine);
     const saved = engine.store.get(IDENTITY_KEY);
     const [node, cluster, interests, role, isRejoining, isRemoved, disowned, name] =
       saved === undefined ? [] : readIdentity(saved);
@@ -204,7 +178,7 @@ export class Identity {
 
   /** Leaves only: gives up ownership of all earlier actors. The caller must start a new actor. */
   disown(): void {
-    const runs = this.nodes().get(this.#node)?.runs ?? [];
+    const runs = this.#nodes.get(this.#node)?.runs ?? [];
     this.#disowned = new Set(runs.map(({ actor }) => actor));
     this.#save();
   }
@@ -223,7 +197,7 @@ export class Identity {
    * cluster.
    */
   get isLone(): boolean {
-    return this.#options.cluster === undefined && this.nodes().size <= (this.isKnown ? 1 : 0);
+    return this.#options.cluster === undefined && this.#nodes.countUpToTwo <= (this.isKnown ? 1 : 0);
   }
 
   /**
@@ -293,7 +267,7 @@ export class Identity {
     const { name, role } = this.#options;
     const status = role === 'leaf' ? 'up' : 'joining';
     return (
-      this.nodes().get(this.#node)?.entry ?? { node: this.#node, name, role, incarnation: 0, status, addresses: [] }
+      this.#nodes.get(this.#node)?.entry ?? { node: this.#node, name, role, incarnation: 0, status, addresses: [] }
     );
   }
 
@@ -317,7 +291,7 @@ export class Identity {
   /** Ids of the other members that have completed their initial sync. */
   get established(): ReadonlySet<string> {
     const others = new Set<string>();
-    for (const { entry } of this.nodes().values()) if (isEstablished(entry)) others.add(entry.node);
+    for (const { entry } of this.#nodes.members()) if (isEstablished(entry)) others.add(entry.node);
     others.delete(this.#node);
     return others;
   }
@@ -353,7 +327,7 @@ export class Identity {
     const engine = this.#engine;
     // Throws if the record is corrupt. That must happen before taking an actor that could not be announced.
     engine.read(pathOfNode(this.#node));
-    const earlier = (this.nodes().get(this.#node)?.runs ?? []).map((run) =>
+    const earlier = (this.#nodes.get(this.#node)?.runs ?? []).map((run) =>
       run.ended === 0 ? { ...run, ended: engine.clock.max(run.actor) } : run,
     );
     const actor = actorFrom(this.#options.randomBytes(8));
@@ -372,13 +346,13 @@ export class Identity {
       this.#save();
     }
     this.#engine.goOn(actor);
-    const runs = isOwn ? this.nodes().get(node)?.runs : undefined;
+    const runs = isOwn ? this.#nodes.get(node)?.runs : undefined;
     this.#write(write, runs ?? [{ actor, sinceMs: Math.floor(wallMs), ended: 0 }]);
   }
 
   /** Rewrites the node record within the current run. */
   declare(write: (edit: ReturnType<typeof setRegister>) => void): void {
-    this.#write(write, this.nodes().get(this.#node)?.runs ?? []);
+    this.#write(write, this.#nodes.get(this.#node)?.runs ?? []);
   }
 
   #write(write: (edit: ReturnType<typeof setRegister>) => void, runs: readonly Run[]): void {
@@ -432,81 +406,43 @@ export class Identity {
 
   /** True when this node has a record of its own in the store. */
   get isKnown(): boolean {
-    return this.nodes().has(this.#node);
+    return this.#nodes.has(this.#node);
   }
 
-  /** Invalidates whatever was cached from the record at `path`. */
-  changed(path: Path): void {
-    if (path.startsWith(REMOVALS)) this.#nodes = null;
-    else if (path.startsWith(NODES)) this.#changed.add(path);
+  /** Call for every change to a system record. */
+  changed(path: Path, before: Row, after: Row): void {
+    this.#nodes.changed(path, before, after);
   }
 
-  /** Invalidates the whole cache, after events of unknown origin were lost. */
+  /** Rereads the table, after events of unknown origin were lost. */
   forget(): void {
-    this.#nodes = null;
+    this.#nodes.rebuild();
   }
 
-  nodes(): ReadonlyMap<string, NodeRecord> {
-    const known = this.#nodes;
-    if (known !== null && this.#changed.size === 0) return known;
-    const isUpdated = known !== null && [...this.#changed].every((path) => this.#updateLeaf(known, path));
-    this.#changed.clear();
-    return isUpdated ? known : this.#readNodes();
-  }
-
-  /**
-   * Updates one leaf's entry in place, because there can be thousands of short-lived leaves. Returns false if other
-   * nodes are affected.
-   */
-  #updateLeaf(nodes: Map<string, NodeRecord>, path: Path): boolean {
-    const node = path.slice(NODES.length);
-    const removal = this.#engine.storedRow(REMOVALS + node);
-    const record = recordOf(node, this.#engine.storedRow(path));
-    const before = nodes.get(node);
-    if (record?.entry.role !== 'leaf' || before?.entry.role === 'member' || removal !== undefined) return false;
-    const actors = new Set(record.runs.map(({ actor }) => actor));
-    if (before?.runs.some(({ actor }) => !actors.has(actor)) === true) return false;
-    for (const actor of actors) if ((this.#nodeOfActor.get(actor) ?? node) !== node) return false;
-    for (const actor of actors) this.#nodeOfActor.set(actor, node);
-    nodes.set(node, record);
-    return true;
-  }
-
-  #readNodes(): ReadonlyMap<string, NodeRecord> {
-    const nodes = new Map<string, NodeRecord>();
-    this.#nodeOfActor = new Map();
-    for (const [path, row] of this.#engine.storedRows(NODES, endOfPrefix(NODES))) {
-      const node = path.slice(NODES.length);
-      const record = recordOf(node, row);
-      if (record !== undefined) nodes.set(node, record);
-    }
-    this.#noteActors(nodes);
-    for (const [path, row] of this.#engine.storedRows(REMOVALS, endOfPrefix(REMOVALS))) {
-      const record = nodes.get(path.slice(REMOVALS.length));
-      if (record === undefined || row?.entries.some(({ kind }) => kind === 'live') !== true) continue;
-      nodes.set(record.entry.node, { ...record, entry: { ...record.entry, status: 'removed' } });
-    }
-    this.#nodes = nodes;
-    return nodes;
-  }
-
-  /** If a member and a leaf both claim an actor, the member wins. A leaf can claim any actor that is not yet known. */
-  #noteActors(nodes: ReadonlyMap<string, NodeRecord>): void {
-    for (const isOfMember of [false, true]) {
-      for (const [node, { entry, runs }] of nodes) {
-        if ((entry.role === 'member') !== isOfMember) continue;
-        for (const { actor } of runs) this.#nodeOfActor.set(actor, node);
-      }
-    }
+  nodes(): NodeTable {
+    return this.#nodes;
   }
 
   nodeOf(actor: Actor): string | null {
-    this.nodes();
-    return this.#nodeOfActor.get(actor) ?? null;
+    return this.#nodes.nodeOf(actor);
   }
 
   isOwn(actor: Actor): boolean {
-    return actor === this.#engine.actor || (this.nodeOf(actor) === this.#node && !this.#disowned.has(actor));
+    if (actor === this.#engine.actor) return true;
+    return this.#listedActors.has(actor) && this.nodeOf(actor) === this.#node && !this.#disowned.has(actor);
+  }
+
+  /** The actors for which `isOwn` is true. */
+  get ownActors(): Actor[] {
+    const { actor } = this.#engine;
+    return [...new Set([actor ?? [], ...this.#listedActors].flat())].filter((each) => this.isOwn(each));
+  }
+
+  get #listedActors(): ReadonlySet<Actor> {
+    const record = this.#nodes.get(this.#node);
+    if (this.#own === null || this.#own.record !== record)
+      this.#own = { record, actors: new Set(record?.runs.map(({ actor }) => actor)) };
+    return this.#own.actors;
   }
 
   /** True for an event of the current actor that this node did not write. */
@@ -522,7 +458,7 @@ export class Identity {
   /** Ids of the current members, including this node if it is one. */
   members(): Set<string> {
     const members = new Set<string>();
-    for (const { entry } of this.nodes().values()) if (isCurrent(entry)) members.add(entry.node);
+    for (const { entry } of this.#nodes.members()) if (isCurrent(entry)) members.add(entry.node);
     if (this.#options.role === 'member' && !this.isKnown) members.add(this.#node);
     return members;
   }
@@ -575,8 +511,6 @@ export function savedName(store: OrderedStore): string | undefined {
   return name;
 }
 
-export const pathOfNode = (node: string): Path => NODES + node;
-
 function packActors(actors: Iterable<Actor>): Uint8Array {
   const writer = new Writer();
   for (const actor of actors) writer.byteString(actor);
@@ -587,60 +521,3 @@ function* readActors(bytes: Uint8Array): Generator<Actor> {
   const reader = new Reader(bytes);
   while (!reader.done) yield reader.byteString(8) as Actor;
 }
-
-function encodeRuns(runs: readonly Run[]): Uint8Array {
-  const writer = new Writer();
-  for (const { actor, sinceMs, ended } of runs) {
-    writer.byteString(actor);
-    writer.varint(Math.floor(sinceMs / 1000));
-    writer.varint(ended);
-  }
-  return writer.finish();
-}
-
-/** Several processes may have written the record concurrently. Their lists of runs are merged. */
-function recordOf(node: string, row: Row | null | undefined): NodeRecord | undefined {
-  let record: NodeRecord | undefined;
-  for (const { kind, body } of row?.entries ?? [])
-    if (kind === 'live') record = readRecord(node, body, record) ?? record;
-  return record;
-}
-
-/**
- * Returns null if the record is malformed, which is possible because it came from a peer. Merges in `other`, a
- * concurrent version.
- */
-export function readRecord(node: string, body: Uint8Array, other?: NodeRecord): NodeRecord | null {
-  try {
-    // Records from the earliest builds end after the runs.
-    const items = decodeValue(body) as unknown[];
-    const [name, role, packed, incarnation = 0, rank = MEMBER_STATUSES.indexOf('up'), addresses = []] = items;
-    if (typeof name !== 'string' || (role !== 'member' && role !== 'leaf') || !(packed instanceof Uint8Array))
-      return null;
-    const status = statusOf(rank);
-    if (status === null || !Number.isSafeInteger(incarnation) || !isAddressList(addresses)) return null;
-    const runs = new Map(other?.runs.map((run) => [run.actor, run]));
-    const reader = new Reader(packed);
-    while (!reader.done) {
-      const actor = reader.byteString(8) as Actor;
-      const sinceMs = reader.varint() * 1000;
-      const ended = Math.max(reader.varint(), runs.get(actor)?.ended ?? 0);
-      runs.set(actor, { actor, sinceMs, ended });
-    }
-    const entry: MemberEntry = { node, name, role, incarnation: incarnation as number, status, addresses };
-    return { entry: other === undefined ? entry : mergeEntries(other.entry, entry), runs: [...runs.values()] };
-  } catch {
-    return null;
-  }
-}
-
-/** A node cannot declare itself removed. */
-function statusOf(rank: unknown): MemberStatus | null {
-  const status = MEMBER_STATUSES[rank as number];
-  return status === undefined || status === 'removed' ? null : status;
-}
-
-const isAddressList = (value: unknown): value is string[] =>
-  Array.isArray(value) &&
-  value.length <= ADDRESSES_MAX &&
-  value.every((address) => typeof address === 'string' && address.length <= ADDRESS_CHARS_MAX);

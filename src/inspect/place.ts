@@ -22,7 +22,7 @@ import {
 import type { Value } from '../../crdts/value.ts';
 import { OPERATIONS } from '../cluster/grants.ts';
 import { MADE, REVOKED } from '../cluster/tokens.ts';
-import { NODES, REMOVALS } from '../cluster/identity.ts';
+import { NODES, REMOVALS } from '../cluster/node-record.ts';
 import type { RecordPlace } from './reports.ts';
 
 /** Throws `RecordDamaged`. */

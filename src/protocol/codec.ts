@@ -34,6 +34,7 @@ const LEAF = 1;
 const LONE = 2;
 const READS_GONE = 4;
 const HAS_KEYS = 8;
+const READS_SKETCHES = 16;
 
 const CODES = {
   hello: 1,
@@ -73,7 +74,10 @@ const TYPES = new Map<number, Message['type']>(MESSAGE_TYPES.map((type) => [CODE
 
 /** `number` is the sequence number on the link, or 0 for a message that may overtake others. */
 export function encodeMessage(message: Message, number = 0): Uint8Array {
-  return packr.pack([CODES[message.type], number, ...itemsOf(message)]);
+  const items = [CODES[message.type], number, ...itemsOf(message)];
+  // Optional items are at the end.
+  while (items.at(-1) === undefined) items.pop();
+  return packr.pack(items);
 }
 
 function itemsOf(m: Message): unknown[] {
@@ -89,7 +93,8 @@ function itemsOf(m: Message): unknown[] {
         (m.role === 'leaf' ? LEAF : 0) +
           (m.isLone ? LONE : 0) +
           (m.readsGone ? READS_GONE : 0) +
-          (m.hasKeys ? HAS_KEYS : 0),
+          (m.hasKeys ? HAS_KEYS : 0) +
+          (m.readsSketches ? READS_SKETCHES : 0),
         m.actor,
         m.nonce,
         m.interests,
@@ -99,9 +104,9 @@ function itemsOf(m: Message): unknown[] {
         m.floorsHash,
       ];
     case 'ask':
-      return [m.shard, m.clock, m.floors];
+      return [m.shard, m.clock, m.floors, m.retries];
     case 'entries':
-      return [m.shard, m.clockBuckets, m.clock, m.floorsBuckets, m.floors];
+      return [m.shard, m.clockBuckets, m.clock, m.floorsBuckets, m.floors, m.sketches];
     case 'told':
       return [m.shard, m.told];
     case 'records':
@@ -109,7 +114,7 @@ function itemsOf(m: Message): unknown[] {
     case 'begin':
       return [m.shard, m.told, m.slow, m.acked, m.actors];
     case 'alive':
-      return m.gone === undefined ? [m.shard, m.scope, m.held] : [m.shard, m.scope, m.held, m.gone];
+      return [m.shard, m.scope, m.held, m.gone, m.clockHash];
     case 'complete':
       return [m.shard, m.floors];
     case 'ack':
@@ -267,6 +272,7 @@ function readHello(items: Items): Hello {
     floorsHash: items.bytes(8),
     ...((flags & READS_GONE) !== 0 && { readsGone: true }),
     ...((flags & HAS_KEYS) !== 0 && { hasKeys: true }),
+    ...((flags & READS_SKETCHES) !== 0 && { readsSketches: true }),
   };
 }
 
@@ -275,7 +281,13 @@ function read(type: Message['type'], items: Items): Message {
     case 'hello':
       return readHello(items);
     case 'ask':
-      return { type, shard: items.count(), clock: items.bytesOrNull(), floors: items.bytesOrNull() };
+      return {
+        type,
+        shard: items.count(),
+        clock: items.bytesOrNull(),
+        floors: items.bytesOrNull(),
+        ...(!items.isOver && { retries: items.count() }),
+      };
     case 'entries':
       return {
         type,
@@ -284,6 +296,7 @@ function read(type: Message['type'], items: Items): Message {
         clock: items.bytes(),
         floorsBuckets: items.bytesOrNull(),
         floors: items.bytes(),
+        ...(!items.isOver && { sketches: items.count() }),
       };
     case 'told':
       return { type, shard: items.count(), told: items.bytes() };
@@ -298,10 +311,15 @@ function read(type: Message['type'], items: Items): Message {
         acked: items.count(),
         actors: items.bytesOrNull(),
       };
-    case 'alive': {
-      const alive = { type, shard: items.count(), scope: items.bytes(), held: items.bytes() };
-      return items.isOver ? alive : { ...alive, gone: items.bytes() };
-    }
+    case 'alive':
+      return {
+        type,
+        shard: items.count(),
+        scope: items.bytes(),
+        held: items.bytes(),
+        ...(!items.isOver && { gone: items.bytes() }),
+        ...(!items.isOver && { clockHash: items.bytes(8) }),
+      };
     case 'complete':
       return { type, shard: items.count(), floors: items.bytes() };
     case 'ack':

@@ -78,6 +78,8 @@ export interface Hello {
   readonly isLone: boolean;
   /** The sender understands `Alive.gone`. */
   readonly readsGone?: true;
+  /** The sender understands `Ask.retries`, `Entries.sketches` and `Alive.clockHash`. */
+  readonly readsSketches?: true;
   /** Only with `isLone`: the sender holds keys, which would be merged into the cluster that it joins. */
   readonly hasKeys?: true;
 }
@@ -87,11 +89,13 @@ export interface Ask {
   readonly type: 'ask';
   readonly shard: number;
   /**
-   * Null requests nothing, and empty requests everything. Otherwise it holds a hash per bucket of actors, and requests
-   * the buckets that differ.
+   * Null requests nothing, and empty requests everything. A tally (crdts/clock-sketch.ts) requests a sketch. Otherwise
+   * it holds a hash per bucket of actors, and requests the buckets that differ.
    */
   readonly clock: Uint8Array | null;
   readonly floors: Uint8Array | null;
+  /** How many sketches in a row were too short for the sender. Each doubles the length of the next. */
+  readonly retries?: number;
 }
 
 /** The reply to `ask`: the requested entries, and a bitmap of the buckets they fill (empty for all). */
@@ -102,6 +106,8 @@ export interface Entries {
   readonly clock: Uint8Array;
   readonly floorsBuckets: Uint8Array | null;
   readonly floors: Uint8Array;
+  /** Bit 1: `clock` is a sketch. Bit 2: `floors` is a sketch. */
+  readonly sketches?: number;
 }
 
 /** Advertises the dots that the sender's clock has gained. */
@@ -152,6 +158,11 @@ export interface Alive {
   readonly held: Uint8Array;
   /** Sent only by members, and only to peers whose hello has `readsGone`. */
   readonly gone?: Uint8Array;
+  /**
+   * The hash of the sender's clock when the round began. If present, the scope is that clock *except* the dots in
+   * `scope`, in the order of the actors' ids, and an empty `gone` is absent.
+   */
+  readonly clockHash?: Uint8Array;
 }
 
 /**

@@ -16,6 +16,7 @@
  * The fingerprint is stored with every batch that changes it. After a restart it therefore describes what was written,
  * even if the disk has corrupted the records.
  */
+import { hashBytes, isHashOf } from '../../crdts/hashed-clock.ts';
 import type { Path } from '../../crdts/path.ts';
 import type { Row, SentRecord } from '../../crdts/record.ts';
 import type { Key } from '../../crdts/store.ts';
@@ -28,7 +29,6 @@ import { type Core, jittered, type Now } from '../sync/core.ts';
 import type { Tombstones } from '../sync/tombstones.ts';
 import type { Link } from '../sync/link.ts';
 import type { Sender } from '../sync/sender.ts';
-import { hashBytes, isHashOf } from './comparing.ts';
 import { isLeaf } from './leaves.ts';
 import type { Peer } from './peer.ts';
 import { causalContextToCome } from './seen.ts';

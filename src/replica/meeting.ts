@@ -44,7 +44,7 @@ const UNRELATED = [
 ] as const;
 
 /** Routine close codes, which are logged at debug level. */
-const QUIET: ReadonlySet<string> = new Set(['Closing', 'Duplicate', 'PrefixesChanged']);
+const QUIET: ReadonlySet<string> = new Set(['Closing', 'Duplicate', 'PrefixesChanged', 'SketchTooShort']);
 
 type Refusal = readonly [code: string, reason: string];
 
@@ -117,6 +117,7 @@ export class Meeting {
       ...comparing.hashes(),
       isLone: link.introduction.isLone,
       readsGone: true,
+      readsSketches: true,
       ...(link.introduction.isLone && this.#hasKeys() && { hasKeys: true }),
     };
     link.say(hello, this.#core.batch());
@@ -153,6 +154,7 @@ export class Meeting {
       nonce,
       interests: hello.interests === null ? null : decodeInterests(hello.interests),
       readsGone: hello.readsGone === true,
+      readsSketches: hello.readsSketches === true,
     };
     const refused = this.#parts.leaves.admit(link);
     if (refused !== null) return this.hangUp(link, ...refused);

@@ -12,7 +12,7 @@ import { type Actor, type Dot, formatActor } from '../../crdts/dot.ts';
 import type { Path } from '../../crdts/path.ts';
 import type { Row } from '../../crdts/record.ts';
 import { notPermitted } from '../cluster/grants.ts';
-import { pathOfNode } from '../cluster/identity.ts';
+import { pathOfNode } from '../cluster/node-record.ts';
 import type { Core } from '../sync/core.ts';
 import type { Link } from '../sync/link.ts';
 import { isLeaf } from './leaves.ts';

@@ -13,7 +13,7 @@ import type { Actor } from '../../crdts/dot.ts';
 import { HearsayError } from '../../crdts/error.ts';
 import { type Path, SYSTEM } from '../../crdts/path.ts';
 import { checkHeld, type Grant, isForLeaves, OPERATIONS, permits } from '../cluster/grants.ts';
-import { pathOfNode } from '../cluster/identity.ts';
+import { pathOfNode } from '../cluster/node-record.ts';
 import type { Prefixes } from '../cluster/prefixes.ts';
 import type { Core } from '../sync/core.ts';
 import { type Holding, pathsOf } from './holding.ts';
@@ -82,12 +82,11 @@ export class Reach {
 
   /** The GC watermarks to advertise to peers. The caller must not modify them. */
   watermarks(): Clock {
-    const { engine, role } = this.#core;
+    const { engine, identity, role } = this.#core;
     if (role === 'member') return engine.watermarks;
     const own = new Clock();
-    engine.watermarks.forEach((actor, from, to) => {
-      if (this.speaksFor(actor)) own.add(actor, from, to);
-    });
+    for (const actor of identity.ownActors)
+      if (engine.watermarks.max(actor) > 0) own.add(actor, 1, engine.watermarks.max(actor));
     return own;
   }
 }

@@ -198,6 +198,7 @@ export class Replica implements ReplicaCore {
       reach: this.#reach,
       compared: (link) => this.#onCompared(link),
       asked: (link) => this.#onReady(link),
+      hangUp,
     });
     this.#ownEvents = new OwnEvents({ core: this.#core, refuse: (link, error) => this.#refuse(link, error) });
     this.#tombstones = new Tombstones(this.#core);
@@ -367,6 +368,7 @@ export class Replica implements ReplicaCore {
     this.#advance(now);
     this.engine.closeBatch();
     this.#contents.save();
+    this.identity.nodes().save();
     return this.#batches.closeBatch();
   }
 
@@ -424,7 +426,7 @@ export class Replica implements ReplicaCore {
     this.#rescue.changed(path, before, after);
     if (isSystem) {
       if (this.#source !== null) this.#ownEvents.received(path, before, after);
-      this.identity.changed(path);
+      this.identity.changed(path, before, after);
       this.#cluster.tableChanged();
       this.#leaves.changed(path);
       this.#liveness.tableChanged();

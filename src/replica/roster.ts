@@ -18,7 +18,7 @@
  */
 import { endOfPrefix, type Path } from '../../crdts/path.ts';
 import type { Core } from '../sync/core.ts';
-import { NODES, REMOVALS } from '../cluster/identity.ts';
+import { NODES, REMOVALS } from '../cluster/node-record.ts';
 import type { Link } from '../sync/link.ts';
 import { bytesOf } from '../sync/answers.ts';
 

@@ -14,7 +14,7 @@ import type { Core } from '../sync/core.ts';
 import type { ReplicationBacklog } from '../sync/replication-backlog.ts';
 import type { Tombstones, Other } from '../sync/tombstones.ts';
 import type { Link } from '../sync/link.ts';
-import { hashBytes } from './comparing.ts';
+import { hashBytes } from '../../crdts/hashed-clock.ts';
 import type { Contents } from './contents.ts';
 import type { MemberReport, ReplicaMeasures, ReplicaStatus } from './contract.ts';
 import type { Counts } from './counts.ts';
@@ -78,9 +78,10 @@ export class Status {
   /** All nodes that were ever members, including this one. */
   members(): MemberEntry[] {
     const { identity, role } = this.#core;
-    const entries = Array.from(identity.nodes().values(), ({ entry }) => entry).filter(
-      (entry) => entry.role === 'member',
-    );
+    const entries = identity
+      .nodes()
+      .members()
+      .map(({ entry }) => entry);
     if (!identity.isKnown && role === 'member') entries.push(identity.self);
     return entries;
   }

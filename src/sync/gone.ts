@@ -77,6 +77,14 @@ class Lengths {
   }
 }
 
+/** Returns a copy with the actors in the order of their ids, for two replicas that have built the clock separately. */
+export function inActorOrder(clock: Clock): Clock {
+  const sorted = new Clock();
+  for (const actor of [...clock.actors()].sort())
+    for (const { from, to } of clock.intervalsOf(actor)) sorted.add(actor, from, to);
+  return sorted;
+}
+
 /** Encodes the dots of `seen` that are not in `held`. Returns null if they do not fit one message. */
 export function packGone(seen: Clock, held: Clock): Uint8Array | null {
   const runs: number[] = [];

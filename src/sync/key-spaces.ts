@@ -21,6 +21,7 @@ export const KEY_SPACES: Readonly<Record<string, string>> = {
   f: 'the GC watermarks',
   k: 'the fingerprint, and its deficit while a value is corrupt',
   m: 'the node identity, shared by all shards',
+  a: 'the index of the membership table, in a cluster with many nodes',
   p: 'bulk removals in progress',
   j: 'the journal',
   J: 'the journal, by path',

@@ -25,8 +25,10 @@ import { decodeClock, type Link } from './link.ts';
  * bytes for each event on other keys. This allows two million gaps, which take a second to process.
  */
 const WHOLE_CLOCK_BYTES_MAX = 4 * 1024 * 1024;
-/** Size of any other clock from a leaf: enough for 45,000 process runs. */
-export const LEAF_CLOCK_BYTES_MAX = 512 * 1024;
+/** Size of any other clock from a leaf: enough for 45,000 process runs beyond the member's own. */
+const LEAF_CLOCK_BYTES_MAX = 512 * 1024;
+/** Both limits grow by this much for each actor in the member's clock. */
+const BYTES_AN_ACTOR = 16;
 /**
  * Intervals per actor in such a clock. Joining can take quadratic time: about 20 ms at this limit. An honest leaf needs
  * this many to list its live dots (`ALIVE_DOTS` plus the dots removed meanwhile; see round.ts).
@@ -37,7 +39,7 @@ const ACTOR_INTERVALS_MAX = 20_000;
  * rewrites all of them. It also limits how far a leaf's clock may be ahead of this member's.
  */
 const CAUSAL_CONTEXT_INTERVALS_MAX = 10_000;
-/** The scopes of a leaf's round add up to its clock. The largest allowed clock holds this many runs without gaps. */
+/** The scopes of a leaf's round add up to its clock. This many intervals are allowed beyond one per known actor. */
 const SCOPES_INTERVALS_MAX = LEAF_CLOCK_BYTES_MAX / 10;
 /** Always allowed on a leaf's records, for the events that were in flight when it switched members. */
 const CAUSAL_CONTEXT_INTERVALS_FREE = 100;
@@ -49,10 +51,14 @@ const CAUSAL_CONTEXT_INTERVALS_FREE = 100;
 const GAPS_MAX = 2_500_000;
 const GAPS_FREE = 20_000;
 
+/** The size limit for a clock or a causal context from a leaf. */
+export const leafClockBytesMax = ({ peer }: Link): number =>
+  LEAF_CLOCK_BYTES_MAX + BYTES_AN_ACTOR * peer.localActorCount;
+
 /** Decodes a clock from the peer. Throws `ClockTooLarge` if it exceeds the limits for a leaf. */
-export function readClock({ rights }: Link, bytes: Uint8Array): Clock {
-  if (rights === null) return decodeClock(bytes);
-  if (bytes.length > LEAF_CLOCK_BYTES_MAX) throw clockTooLarge();
+export function readClock(link: Link, bytes: Uint8Array): Clock {
+  if (link.rights === null) return decodeClock(bytes);
+  if (bytes.length > leafClockBytesMax(link)) throw clockTooLarge();
   const clock = decodeClock(bytes);
   let last: Actor | null = null;
   let count = 0;
@@ -65,8 +71,9 @@ export function readClock({ rights }: Link, bytes: Uint8Array): Clock {
 }
 
 /** Decodes the whole clock that the peer sends when the link opens. Throws `ClockTooLarge`. */
-export function readWholeClock({ rights }: Link, bytes: Uint8Array): Clock {
-  if (rights !== null && bytes.length > WHOLE_CLOCK_BYTES_MAX) throw clockTooLarge();
+export function readWholeClock({ rights, peer }: Link, bytes: Uint8Array): Clock {
+  if (rights !== null && bytes.length > WHOLE_CLOCK_BYTES_MAX + BYTES_AN_ACTOR * peer.localActorCount)
+    throw clockTooLarge();
   return decodeClock(bytes);
 }
 
@@ -86,8 +93,8 @@ export function checkGaps(link: Link, links: Iterable<Link>): void {
 const gapsOf = ({ peer }: Link): number => peer.ahead.intervalCount + peer.behind.intervalCount;
 
 /** Throws `ClockTooLarge` if the scopes that a leaf has listed in this round are larger than its clock can be. */
-export function checkScopes(scopes: Clock): void {
-  if (scopes.intervalCount > SCOPES_INTERVALS_MAX) throw clockTooLarge();
+export function checkScopes({ peer }: Link, scopes: Clock): void {
+  if (scopes.intervalCount > SCOPES_INTERVALS_MAX + peer.localActorCount) throw clockTooLarge();
 }
 
 /** Call before applying a leaf's records. Throws `ClockTooLarge` if they would create too much causal context. */

@@ -22,7 +22,7 @@ import { isEstablished } from '../cluster/membership.ts';
 import { MESSAGE_BYTES_MAX } from '../protocol/messages.ts';
 import type { Core } from './core.ts';
 import { isBelow } from './watermarks.ts';
-import { checkCausalContext, checkScopes, LEAF_CLOCK_BYTES_MAX } from './leaf-clocks.ts';
+import { checkCausalContext, checkScopes, leafClockBytesMax } from './leaf-clocks.ts';
 import type { Link } from './link.ts';
 import type { Trust } from './trust.ts';
 
@@ -37,7 +37,6 @@ const LEAF_RECORD_BYTES_MAX = MESSAGE_BYTES_MAX / 2;
 const WALK_DOTS = 2_000;
 
 export class LeafTrust implements Trust {
-  readonly causalContextBytesMax = LEAF_CLOCK_BYTES_MAX;
   readonly #core: Core;
   readonly #link: Link;
   readonly #rights: LeafRights;
@@ -48,6 +47,10 @@ export class LeafTrust implements Trust {
     this.#core = core;
     this.#link = link;
     this.#rights = rights;
+  }
+
+  get causalContextBytesMax(): number {
+    return leafClockBytesMax(this.#link);
   }
 
   mayKeep(record: SentRecord): boolean {
@@ -111,7 +114,7 @@ export class LeafTrust implements Trust {
   }
 
   checkScopes(scopes: Clock): void {
-    checkScopes(scopes);
+    checkScopes(this.#link, scopes);
   }
 
   isHeededAbout(path: Path): boolean {

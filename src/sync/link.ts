@@ -114,6 +114,7 @@ export interface PeerInfo {
   readonly interests: readonly string[] | null;
   /** See `Hello.readsGone`. */
   readonly readsGone: boolean;
+  readonly readsSketches: boolean;
 }
 
 /** Whether a peer gets a writer's events only from here, and until when that is assumed. */

@@ -11,6 +11,7 @@
  * Invariant: behind ⊆ mine and ahead ∩ mine = ∅. The clock that the peer has reported is (mine − behind) ∪ ahead.
  */
 import { Clock, type DotSet, gapsIn } from '../../crdts/clock.ts';
+import type { ClockDifference } from '../../crdts/clock-sketch.ts';
 import type { Actor } from '../../crdts/dot.ts';
 
 /** If `ahead` has more gaps than this, causal context is built from the peer's whole clock instead (see `cover`). */
@@ -24,6 +25,8 @@ export class PeerClock implements DotSet {
   readonly ahead = new Clock();
   /** The peer's whole clock, while `ahead` has many gaps. */
   #cover: Clock | null = null;
+  /** While `ahead` is large: a superset of it that only grows, so that its copies differ little. */
+  #steadyCover: Clock | null = null;
 
   /** Starts out equal to `mine`, which is referenced and not copied. Call `learned` whenever `mine` grows. */
   constructor(mine: Clock) {
@@ -32,6 +35,11 @@ export class PeerClock implements DotSet {
 
   has(actor: Actor, n: number): boolean {
     return this.#mine.has(actor, n) ? !this.behind.has(actor, n) : this.ahead.has(actor, n);
+  }
+
+  /** The number of actors in the local clock. */
+  get localActorCount(): number {
+    return this.#mine.actorCount;
   }
 
   get isEqual(): boolean {
@@ -58,7 +66,9 @@ export class PeerClock implements DotSet {
   /** Records that the peer's clock contains these dots. */
   gainedAll(clock: Clock): void {
     if (clock.isEmpty) return;
-    this.ahead.addAll(clock.minus(this.#mine));
+    const news = clock.minus(this.#mine);
+    this.ahead.addAll(news);
+    this.#steadyCover?.addAll(news);
     this.behind.removeAll(clock);
     this.#cover?.addAll(clock);
   }
@@ -69,6 +79,11 @@ export class PeerClock implements DotSet {
    * 1–9.
    */
   get cover(): Clock {
+    this.#steadyCover = this.ahead.isLarge ? (this.#steadyCover ?? this.#compactCover().clone()) : null;
+    return this.#steadyCover ?? this.#compactCover();
+  }
+
+  #compactCover(): Clock {
     const { ahead } = this;
     if (ahead.intervalCount - ahead.actorCount <= AHEAD_GAPS_MAX) {
       this.#cover = null;
@@ -83,23 +98,34 @@ export class PeerClock implements DotSet {
 
   /** Sets the peer's clock to the current local clock. */
   replaceByMine(): void {
-    this.#cover = null;
+    this.#cover = this.#steadyCover = null;
     this.behind.clear();
     this.ahead.clear();
   }
 
+  /** Sets the peer's clock to the current local clock with this difference. */
+  differBy({ actors, entries }: ClockDifference): void {
+    this.replaceByMine();
+    for (const actor of actors) this.#noteBehind(actor, entries);
+    this.#noteAhead(entries);
+  }
+
   /** Sets the peer's clock to `entries` for the actors that `isMeant` selects. */
   replace(entries: Clock, isMeant: (actor: Actor) => boolean): void {
-    this.#cover = null;
+    this.#cover = this.#steadyCover = null;
     for (const clock of [this.behind, this.ahead]) {
       for (const actor of [...clock.actors()]) if (isMeant(actor)) clock.remove(actor, 1, Number.MAX_SAFE_INTEGER);
     }
-    for (const actor of this.#mine.actors()) {
-      if (!isMeant(actor)) continue;
-      for (const { from, to } of this.#mine.intervalsOf(actor)) {
-        for (const gap of gapsIn(entries, actor, from, to)) this.behind.add(actor, gap.from, gap.to);
-      }
-    }
+    for (const actor of this.#mine.actors()) if (isMeant(actor)) this.#noteBehind(actor, entries);
+    this.#noteAhead(entries);
+  }
+
+  #noteBehind(actor: Actor, entries: Clock): void {
+    for (const { from, to } of this.#mine.intervalsOf(actor))
+      for (const gap of gapsIn(entries, actor, from, to)) this.behind.add(actor, gap.from, gap.to);
+  }
+
+  #noteAhead(entries: Clock): void {
     entries.forEach((actor, from, to) => {
       for (const gap of gapsIn(this.#mine, actor, from, to)) this.ahead.add(actor, gap.from, gap.to);
     });

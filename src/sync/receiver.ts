@@ -30,6 +30,9 @@ import { checkRecord } from '../../crdts/check.ts';
 import { documentsAt } from '../../crdts/chunk-path.ts';
 import { Clock } from '../../crdts/clock.ts';
 import type { Actor } from '../../crdts/dot.ts';
+import type { Engine } from '../../crdts/engine.ts';
+import { HearsayError } from '../../crdts/error.ts';
+import { isHashOf } from '../../crdts/hashed-clock.ts';
 import { PATH_BYTES_MAX } from '../../crdts/path.ts';
 import { readRecords, type SentRecord } from '../../crdts/record.ts';
 import {
@@ -42,7 +45,7 @@ import {
 } from '../protocol/messages.ts';
 import { unreachable } from '../protocol/unreachable.ts';
 import type { Core } from './core.ts';
-import { readGone } from './gone.ts';
+import { inActorOrder, readGone } from './gone.ts';
 import { readClock } from './leaf-clocks.ts';
 import { decodeClock, encodeClock, type Link } from './link.ts';
 import type { LeafTrust } from './leaf-trust.ts';
@@ -223,7 +226,7 @@ export class Receiver {
 
   #alive(message: Alive): void {
     const round = this.#round;
-    const scope = this.#trust.scopeOf(readClock(this.#link, message.scope));
+    const scope = this.#trust.scopeOf(this.#scopeOf(message));
     const dead = this.#deadIn(scope, message);
     if (round !== null) {
       round.scopes.addAll(scope);
@@ -233,8 +236,18 @@ export class Receiver {
     this.#acknowledge(false);
   }
 
+  /** Throws `ClocksDiffer` if the scope refers to a clock that is not the one that the peer has advertised. */
+  #scopeOf({ scope, gone, clockHash }: Alive): Clock {
+    const listed = readClock(this.#link, scope);
+    if (clockHash === undefined) return listed;
+    const whole = this.#round?.whole;
+    if (!whole || !isHashOf(clockHash, whole))
+      throw new HearsayError('ClocksDiffer', 'The clocks differ unexpectedly. Comparing again.');
+    return gone?.length === 0 ? whole.minus(listed) : inActorOrder(whole.minus(listed));
+  }
+
   #deadIn(scope: Clock, { held, gone }: Alive): Clock {
-    if (gone === undefined) return scope.minus(readClock(this.#link, held));
+    if (gone === undefined || gone.length === 0) return scope.minus(readClock(this.#link, held));
     return readGone(scope, new Reader(gone));
   }
 
@@ -281,7 +294,7 @@ export class Receiver {
     }
     this.#round = null;
     if (!round.scopes.isEmpty) this.#core.count('round: alive applied');
-    engine.removeDead(round.dead, new Clock());
+    engine.removeDead(heldOf(engine, round.dead), new Clock());
     this.#intake.from(this.#link, () => engine.complete(round.target));
     this.#acknowledge(false);
     this.#intake.completed(this.#link);
@@ -316,6 +329,15 @@ export class Receiver {
   #acknowledge(refused: boolean): void {
     this.#link.acknowledge(this.#core.engine.shard, this.#number, refused, this.#core.batch());
   }
+}
+
+/** Returns a subset of `dots` with all that are held here. A leaf holds few of the dots in its clock. */
+function heldOf(engine: Engine, dots: Clock): Clock {
+  const indexed = dots.isLarge ? engine.indexed(dots.actorCount) : null;
+  if (indexed === null || indexed.length === dots.actorCount) return dots;
+  const held = new Clock();
+  for (const { actor, n } of indexed) if (dots.has(actor, n)) held.add(actor, n);
+  return held;
 }
 
 function isWellFormed(record: SentRecord): boolean {

@@ -24,7 +24,7 @@ import { Clock, gapsIn } from '../../crdts/clock.ts';
 import { type Actor, type Dot, formatDot } from '../../crdts/dot.ts';
 import type { Entry, Row } from '../../crdts/record.ts';
 import { chainBegin, readMark } from '../../crdts/types/counter.ts';
-import type { Run } from '../cluster/identity.ts';
+import type { Run } from '../cluster/node-record.ts';
 import type { Core, Now } from './core.ts';
 import { encodeClock, type Link } from './link.ts';
 
@@ -173,7 +173,7 @@ export class ResetTombstones {
     const reason = node === null ? 'unknown' : this.#whyNotEnded(actor, node);
     if (reason !== null) return yield { for: 'actor', actor, node, reason };
     // A node that knows no other node may have been restored from a backup taken before it met any.
-    if (identity.nodes().size < 2 && this.#core.isBehind())
+    if (identity.nodes().countUpToTwo < 2 && this.#core.isBehind())
       return yield { for: 'actor', actor, node, reason: 'unknown' };
     for (const member of identity.members())
       if (member !== identity.node && !nodes.has(member)) yield { for: 'clock', actor, node: member };

@@ -28,9 +28,13 @@ import type { Now } from '../protocol/terms.ts';
 import { Writer } from '../../crdts/bytes.ts';
 import { Clock, dotCountOf } from '../../crdts/clock.ts';
 import type { Actor, Dot } from '../../crdts/dot.ts';
+import { hashBytes } from '../../crdts/hashed-clock.ts';
 import { type Path, SYSTEM } from '../../crdts/path.ts';
 import { NO_BYTES, type Row, type SentRecord } from '../../crdts/record.ts';
+import { OPERATIONS } from '../cluster/grants.ts';
+import { pathOfNode, REMOVALS } from '../cluster/node-record.ts';
 import { type Core, jittered } from './core.ts';
+import { inActorOrder } from './gone.ts';
 import { isBelow } from './watermarks.ts';
 import { encodeClock, type Link } from './link.ts';
 import type { Outbox } from './outbox.ts';
@@ -58,6 +62,8 @@ const ALIVE_DOTS = 8192;
  * each interval then takes at least two bytes.
  */
 const ALIVE_INTERVALS = 65_536;
+/** With this many actors in a scope per live interval, listing the live dots is cheaper than sorting the actors. */
+const ACTORS_A_HELD_INTERVAL = 16;
 /** Intervals used to track the dots removed during a full round. */
 const SPARED_INTERVALS_MAX = 10_000;
 
@@ -122,6 +128,8 @@ export class Round {
   #isListFull = false;
   /** In a full round: dots that both sides had seen at the start and that are not listed yet. */
   readonly #unlisted: Clock | null;
+  /** In a full round: the local clock at the start, if scopes may be sent as their difference from it. */
+  readonly #whole: { readonly clock: Clock; readonly hash: Uint8Array } | null;
   /** For a leaf with few records: the scan that finds its live dots. */
   readonly #alivePaths: PathOrder | null;
   /** The dots examined for the next `alive` message, and the live ones among them. */
@@ -155,6 +163,8 @@ export class Round {
     this.#othersLeft = dotCountOf(this.#others);
     // This also works on a leaf: its whole clock is valid for its prefixes, and the peer ignores other paths.
     this.#unlisted = isSlow ? core.engine.clock.minus(link.peer.behind) : null;
+    const isRelative = isSlow && core.role === 'member' && link.info?.readsSketches === true;
+    this.#whole = isRelative ? { clock: core.engine.clock.clone(), hash: hashBytes(core.engine.clock) } : null;
     this.#paths = this.#inPathOrder((paths) => paths.isShorter(target));
     const unlisted = this.#unlisted;
     this.#alivePaths = unlisted === null ? null : this.#inPathOrder((paths) => paths.isShort(unlisted));
@@ -164,8 +174,20 @@ export class Round {
 
   /** Returns a path-order scan if the peer is a leaf with prefixes and the scan is cheaper. Otherwise returns null. */
   #inPathOrder(isLess: (paths: PathOrder) => boolean): PathOrder | null {
-    const interests = this.#link.info?.interests ?? null;
-    const paths = interests === null ? null : this.#core.inPathOrder(interests);
+    const { info } = this.#link;
+    if (info === null || info.interests === null) return null;
+    // Skip the node records of other leaves, of which there may be 100,000.
+    const nodes = [
+      info.node,
+      ...this.#core.identity
+        .nodes()
+        .members()
+        .map(({ entry }) => entry.node),
+    ];
+    const system = [OPERATIONS, REMOVALS, ...nodes.map(pathOfNode)];
+    const paths = this.#core.inPathOrder(
+      info.interests.flatMap((prefix) => (prefix === SYSTEM && info.role === 'leaf' ? system : prefix)),
+    );
     return paths !== null && isLess(paths) ? paths : null;
   }
 
@@ -370,7 +392,8 @@ export class Round {
     this.#looksLeft -= alive.length;
     for (const { actor, n } of alive) this.#alive.add(actor, n);
     this.#scope.addAll(before.minus(unlisted));
-    if (unlisted.isEmpty || !this.#saysGone || this.#alive.intervalCount >= ALIVE_INTERVALS) this.#sayListed();
+    if (unlisted.isEmpty || !this.#saysGone || this.#alive.intervalCount >= ALIVE_INTERVALS)
+      this.#sayListed(this.#scope);
   }
 
   /**
@@ -381,14 +404,12 @@ export class Round {
     const { lookCount, isOver } = paths.addHeld(this.#looksLeft, unlisted, this.#alive);
     this.#looksLeft -= lookCount;
     if (!isOver) return;
-    this.#scope.addAll(unlisted);
-    unlisted.clear();
-    this.#sayListed();
+    this.#sayListed(unlisted);
   }
 
-  #sayListed(): void {
-    this.#sayAlive(this.#scope, this.#alive);
-    this.#scope.clear();
+  #sayListed(scope: Clock): void {
+    this.#sayAlive(scope, this.#alive);
+    scope.clear();
     this.#alive.clear();
   }
 
@@ -399,9 +420,33 @@ export class Round {
   #sayAlive(scope: Clock, held: Clock): void {
     const { shard } = this.#core.engine;
     held.addAll(this.#spared.intersect(scope));
+    if (this.#sayRelative(scope, held)) return;
     const gone = this.#saysGone ? this.#core.packGone(scope, held) : null;
     const said = { type: 'alive', shard, scope: encodeClock(scope) } as const;
     this.#outbox.send(gone === null ? { ...said, held: encodeClock(held) } : { ...said, held: NO_BYTES, gone });
+  }
+
+  /**
+   * A scope is often the whole clock but for a few actors. It is then sent as those exceptions, so that a device that has
+   * missed a delete does not receive the clock again. Returns false if that would not be shorter.
+   */
+  #sayRelative(scope: Clock, held: Clock): boolean {
+    const whole = this.#whole;
+    if (whole === null || !whole.clock.contains(scope)) return false;
+    const except = whole.clock.minus(scope);
+    if (except.actorCount + 1 >= scope.actorCount) return false;
+    const isHeldFew = ACTORS_A_HELD_INTERVAL * held.intervalCount < scope.actorCount;
+    const gone = isHeldFew ? null : this.#core.packGone(inActorOrder(scope), held);
+    this.#core.count('round: relative scope');
+    this.#outbox.send({
+      type: 'alive',
+      shard: this.#core.engine.shard,
+      scope: encodeClock(except),
+      held: gone === null ? encodeClock(held) : NO_BYTES,
+      gone: gone ?? NO_BYTES,
+      clockHash: whole.hash,
+    });
+    return true;
   }
 
   // ---------------------------------------------------------------- completing

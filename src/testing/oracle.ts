@@ -25,7 +25,7 @@ import { isPresent } from '../../crdts/handles.ts';
 import { type Path, parsePath, SYSTEM } from '../../crdts/path.ts';
 import { EMPTY_ROW, type Entry, expiryOf, readRow, type Row } from '../../crdts/record.ts';
 import { counterValue } from '../../crdts/types/counter.ts';
-import { NODES } from '../cluster/identity.ts';
+import { NODES } from '../cluster/node-record.ts';
 import { verify } from '../inspect/verify.ts';
 import { Fingerprint } from '../repair/fingerprint.ts';
 import type { SimulatedDisk } from './disk.ts';

@@ -573,9 +573,9 @@ export const MUTANTS: readonly Mutant[] = [
     without: 'removal is final, whatever the node says of itself later',
     patches: [
       patch(
-        'src/cluster/identity.ts',
-        "if (record === undefined || row?.entries.some(({ kind }) => kind === 'live') !== true) continue;",
-        "if (record === undefined || row?.entries.some(({ kind }) => kind === 'live') !== true || record.entry.incarnation > 1) continue;",
+        'src/cluster/node-table.ts',
+        "removal?.entries.some(({ kind }) => kind === 'live') === true",
+        "removal?.entries.some(({ kind }) => kind === 'live') === true && record.entry.incarnation <= 1",
       ),
     ],
     profile: 'membership',

@@ -13,6 +13,7 @@
  * The meaning is compared by subset: a later version may say more of a record than the folder does, and nothing else.
  * What is here are the shapes, and how the meaning of bytes is written down.
  */
+import { nodeRecordsOf } from './node-records.ts';
 import { type Role, hex, unhex } from '../../src/protocol/terms.ts';
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
@@ -306,7 +307,7 @@ export function holdingsOf(replica: Replica, nowMs: number) {
     ghosts: engine.tombstones(Number.POSITIVE_INFINITY).map(({ actor, n }) => formatDot(actor, n)),
     expired: engine.expired(nowMs, Number.POSITIVE_INFINITY),
     members: replica.members().toSorted((a, b) => (a.node < b.node ? -1 : 1)),
-    runs: [...identity.nodes().values()].map(({ entry, runs }) => ({
+    runs: nodeRecordsOf(replica).map(({ entry, runs }) => ({
       node: entry.node,
       runs: runs.map((run) => ({ ...run, actor: formatActor(run.actor) })),
     })),

@@ -1,4 +1,5 @@
 /** What a member takes from a leaf, and sends it: honest leaves with tokens, and ones that lie. */
+import { nodeRecordsOf } from '../support/node-records.ts';
 import { type LinkId, unhex } from '../../src/protocol/terms.ts';
 import { describe, expect, it } from 'vitest';
 import { toByteString, Writer } from '../../crdts/bytes.ts';
@@ -631,7 +632,7 @@ describe('what a leaf is sent', () => {
       return leaf;
     };
     const visitors = Array.from({ length: 5 }, visit);
-    const nodesAt = ({ replica }: WireNode): string[] => [...replica.identity.nodes().keys()].sort();
+    const nodesAt = ({ replica }: WireNode): string[] => nodeRecordsOf(replica).map(({ entry }) => entry.node);
     const members = [member, other].map(({ replica }) => replica.node);
     for (const leaf of visitors) expect(nodesAt(leaf)).toEqual([...members, leaf.replica.node].sort());
     // The members know who wrote what.
