@@ -10,9 +10,10 @@ import { decodeValue } from './types/register.ts';
 import { BYTES, END, TEXT } from './value.ts';
 
 /** Throws `Malformed` if the path has no valid type, a dot occurs twice, or a payload is invalid for its type. */
-export function checkRecord({ path, entries }: SentRecord): void {
+export function checkRecord({ path, entries, isPartial }: SentRecord): void {
   const type = path.startsWith(SYSTEM) || PLAIN_REGISTER.test(path) ? 'register' : parsePath(path).type;
   refuseUnless(entries.length < 2 || namesOf(entries).size === entries.length, 'a record');
+  refuseUnless(!isPartial || (type === 'counter' && entries.every(({ kind }) => kind !== 'ghost')), 'a record');
   for (const entry of entries) {
     if (entry.kind === 'omitted') continue;
     if (type === 'counter') {

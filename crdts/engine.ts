@@ -16,17 +16,18 @@
  * *row* is a record as it is stored.
  *
  *     r path → row            records
+ *     n path …                the dots of large counters (large-counters.ts)
  *     i, d                    the dot index (dot-index.ts)
  *     g dot → ""              tombstones
  *     x expiry path → ""      records with a time to live
- *     e path → ""             rows without dots, kept only for their causal context
+ *     e path → ""             rows without dots, kept only for their causal context, and split counters with a large one
  *     s number → clock        shared causal contexts (shared-contexts.ts)
  *     c…                      the clock
  *     f…                      the GC watermarks: per actor, the highest dot whose tombstone may have been dropped
  *     u                       the next number for an `s` key, and the union of all causal contexts
  *     w                       a leaf's clocks from before it started to hold more prefixes (earlier-clocks.ts)
  */
-import { Reader, Writer } from './bytes.ts';
+import { Reader, refuseUnless, Writer } from './bytes.ts';
 import { Clock, type DotSet, gapsIn, roughlyMinus } from './clock.ts';
 import { readStored, corruptRecordError } from './corruption.ts';
 import type { Actor, Dot } from './dot.ts';
@@ -34,10 +35,12 @@ import { DotIndex } from './dot-index.ts';
 import { EarlierClocks } from './earlier-clocks.ts';
 import { HearsayError } from './error.ts';
 import { HashedClock } from './hashed-clock.ts';
-import { type Path, SYSTEM, typeOf } from './path.ts';
+import { type Guarded, isCounterPath, isHead, LargeCounters, SplitRow, UnsplitRow } from './large-counters.ts';
+import type { Path } from './path.ts';
 import {
   EMPTY_ROW,
   type Entry,
+  entryOf,
   expiryOf,
   join,
   NO_BYTES,
@@ -45,6 +48,7 @@ import {
   type Row,
   readRow,
   type SentRecord,
+  without,
   writeRow,
 } from './record.ts';
 import { dotOfKey, type Edit, type HeldDot, keyOfDot, keyOfNumber, numberOfKey, Records } from './records.ts';
@@ -58,7 +62,7 @@ export { type Decision, type Edit, type HeldDot, keyOfNumber, numberOfKey } from
 
 /** Is notified of every change, in order, during the operation that makes it. It must not write to the engine. */
 export interface EngineObserver {
-  /** The record at `path` changed from `before` to `after`. */
+  /** The record at `path` changed from `before` to `after`. For a large counter, both lack the dots that stayed. */
   changed?(path: Path, before: Row, after: Row): void;
   /** The clock gained the dots `from`–`to` of `actor`. It contained none of them before. */
   learned?(actor: Actor, from: number, to: number): void;
@@ -97,14 +101,24 @@ function refuseDamaged(path: Path, observer: EngineObserver): never {
   throw corruptRecordError(path);
 }
 
-/**
- * Throws `RecordDamaged` if a counter's row is corrupt. A counter write must read the old value. Other types simply
- * overwrite it.
- */
-function checkCounter(path: Path, { entries }: Row): void {
-  if (path.endsWith('\0c') && !path.startsWith(SYSTEM))
-    readStored(path, () => typeOf(path) === 'counter' && counterValue(entries));
+/** Returns null if `read` finds bytes that cannot be decoded. Other failures of the store pass through. */
+function unlessMalformed<Result>(read: () => Result): Result | null {
+  try {
+    return read();
+  } catch (error) {
+    if ((error as HearsayError).code === 'Malformed') return null;
+    throw error;
+  }
 }
+
+const UNGUARDED: Guarded = (read) => read();
+
+/** A counter that is stored in one row of this many dots stays decoded while memory allows. */
+const UNSPLIT_DOTS_MIN = 256;
+const UNSPLIT_ROWS_MAX = 64;
+
+/** A split counter's causal context with more actors is removed as soon as it is redundant, as every read decodes it. */
+const HEAD_ACTORS_MAX = 16;
 
 const NOTHING: ValueCodec<null> = { encode: () => NO_BYTES, decode: () => null };
 
@@ -120,7 +134,9 @@ const KEYS_END = '\u0100';
 export class Engine extends Records {
   readonly store: OrderedStore;
   readonly shard: number;
+  readonly counters: LargeCounters;
   readonly #observer: EngineObserver;
+  readonly #unsplit = new Map<Path, WeakRef<Row>>();
   readonly #storedClock: StoredClock;
   readonly #storedWatermarks: StoredClock;
   readonly #shared: SharedContexts;
@@ -137,30 +153,37 @@ export class Engine extends Records {
   readonly #dotIndex: DotIndex;
   readonly #readRows: StoredMap<Row>;
   readonly #storedRows: StoredMap<Row | null>;
+  readonly #rowsPrefix: string;
   readonly #unionKey: string;
   readonly #earlier: EarlierClocks;
   #fallCount = 0;
 
   constructor(store: OrderedStore, observer: EngineObserver = {}, shard = 0) {
     const space = (letter: string): string => letter + String.fromCharCode(shard >> 8, shard & 0xff);
+    const counters = new LargeCounters(store, space);
     const rows = new StoredMap<Row>(store, space('r'), {
       encode: (row) => {
         writeRow(writer.reset(), row);
         return store.isCopying === true ? writer.view() : writer.finish();
       },
-      decode: (bytes, path) => decodeRow(bytes) ?? refuseDamaged(path, observer),
+      decode: (bytes, path) => this.#decode(bytes, path, false) ?? refuseDamaged(path, observer),
     });
     const dots = new DotIndex(store, space);
     super(rows, dots, new StoredMap(store, space('g'), NOTHING), new HashedClock(), new HashedClock());
     this.store = store;
     this.shard = shard;
+    this.counters = counters;
     this.#observer = observer;
     this.#readRows = rows;
     this.#dotIndex = dots;
     this.#expiries = new StoredMap(store, space('x'), NOTHING);
     this.#empty = new StoredMap(store, space('e'), NOTHING);
-    this.#storedRows = new StoredMap(store, space('r'), { encode: () => NO_BYTES, decode: decodeRow });
+    this.#storedRows = new StoredMap(store, space('r'), {
+      encode: () => NO_BYTES,
+      decode: (bytes, path) => (isHead(bytes) ? this.#checked(bytes, path) : decodeRow(bytes)),
+    });
     this.#shared = new SharedContexts(store, space('s'));
+    this.#rowsPrefix = space('r');
     this.#unionKey = space('u');
     this.#earlier = new EarlierClocks(store, space('w'));
     this.#storedClock = new StoredClock(store, space('c'), this.clock);
@@ -171,6 +194,45 @@ export class Engine extends Records {
       this.#shared.next = reader.varint();
       this.#uncovered.addAll(Clock.read(reader));
     }
+  }
+
+  /** Returns null if the bytes are not a valid row. With `isQuiet`, later failures are `Malformed` and not reported. */
+  #decode(bytes: Uint8Array, path: Path, isQuiet: boolean): Row | null {
+    if (isHead(bytes))
+      return unlessMalformed(() => this.counters.rowOf(path, bytes, isQuiet ? UNGUARDED : this.#guarded(path)));
+    const row = decodeRow(bytes);
+    if (row === null || row.entries.length < UNSPLIT_DOTS_MIN || !unlessMalformed(() => isCounterPath(path)))
+      return row;
+    const unsplit = new UnsplitRow(row);
+    if (this.#unsplit.size >= UNSPLIT_ROWS_MAX) this.#unsplit.clear();
+    this.#unsplit.set(path, new WeakRef(unsplit));
+    return unsplit;
+  }
+
+  #guarded(path: Path): Guarded {
+    return (read) => unlessMalformed(read) ?? refuseDamaged(path, this.#observer);
+  }
+
+  /** Reads all of a split counter. Returns null if it is corrupt or its stored value is wrong. */
+  #checked(bytes: Uint8Array, path: Path): Row | null {
+    return unlessMalformed(() => {
+      const row = this.counters.rowOf(path, bytes, UNGUARDED);
+      refuseUnless(counterValue(row.entries) === row.head.value, 'a counter');
+      return row;
+    });
+  }
+
+  #decoded(path: Path): Row | undefined {
+    return this.#unsplit.size === 0 ? undefined : this.#unsplit.get(path)?.deref();
+  }
+
+  override read(path: Path): Row {
+    return this.#decoded(path) ?? super.read(path);
+  }
+
+  override readOf(path: Path, actors: Iterable<Actor>): Row {
+    const row = this.read(path);
+    return row instanceof SplitRow ? row.part([...actors].flatMap((actor) => row.liveOf(actor))) : row;
   }
 
   /**
@@ -221,8 +283,11 @@ export class Engine extends Records {
    * ⚑ omitted: the result excludes the row's own dots. A peer that receives such a dot without its payload would
    * otherwise treat it as replaced.
    */
-  #lackingBeside({ entries }: Row, causalContext: Clock): Clock {
+  #lackingBeside(row: Row, causalContext: Clock): Clock {
     const lacking = this.#lacking(causalContext);
+    const isFew = row instanceof SplitRow && lacking.actorCount < row.head.liveCount;
+    const entries = isFew ? [...lacking.actors()].flatMap((actor) => row.liveOf(actor)) : row.entries;
+    if (isFew) lacking.removeAll(row.head.tombstones);
     for (const { actor, n } of entries) lacking.remove(actor, n);
     return lacking;
   }
@@ -263,6 +328,11 @@ export class Engine extends Records {
     return this.#storedRows.range(start, end);
   }
 
+  /** Returns true if any row has `start` <= path < `end`, corrupt or not. */
+  hasRows(start: Path, end: Path): boolean {
+    return [...this.store.range(this.#rowsPrefix + start, this.#rowsPrefix + end, { limit: 1 })].length > 0;
+  }
+
   /** Returns up to `limit` dots from the dot index, in index order, starting after `after`. */
   indexed(limit: number, after?: Dot): HeldDot[] {
     const start = after === undefined ? '' : keyOfDot(after.actor, after.n + 1);
@@ -278,6 +348,13 @@ export class Engine extends Records {
     return this.#storedRows.get(path);
   }
 
+  /** Returns the entry of a dot as stored at `path`: null if the row is corrupt, undefined if it lacks the dot. */
+  storedEntry(path: Path, dot: Dot): Entry | null | undefined {
+    const bytes = this.#decoded(path) ? undefined : this.store.get(this.#rowsPrefix + path);
+    const row = bytes === undefined ? this.#decoded(path) : this.#decode(bytes, path, true);
+    return row && unlessMalformed(() => entryOf(row, dot));
+  }
+
   /** Returns true if both the dot index and the clock contain this entry of the row at `path`. */
   isIndexed(path: Path, { actor, n }: Entry): boolean {
     return this.pathOf(actor, n) === path && this.clock.has(actor, n);
@@ -287,10 +364,9 @@ export class Engine extends Records {
    * Returns the row that holds a dot according to the index. Throws `RecordDamaged` if the row lacks the dot, because a
    * peer that received the row would treat the dot as replaced.
    */
-  rowOf({ actor, n, path }: HeldDot): Row {
-    const row = this.read(path);
-    for (const entry of row.entries) if (entry.n === n && entry.actor === actor) return row;
-    return refuseDamaged(path, this.#observer);
+  rowOf(dot: HeldDot): Row {
+    const row = this.read(dot.path);
+    return entryOf(row, dot) === undefined ? refuseDamaged(dot.path, this.#observer) : row;
   }
 
   /** Returns up to `limit` paths of records that expired after `afterMs` and no later than `nowMs`, earliest first. */
@@ -318,7 +394,7 @@ export class Engine extends Records {
     try {
       this.#readRows.readAhead(
         edits.map(({ path, row }) => [path, row]),
-        checkCounter,
+        (path, row) => this.#checkCounter(path, row, edits),
       );
       return write();
     } finally {
@@ -327,11 +403,24 @@ export class Engine extends Records {
   }
 
   /**
+   * Throws `RecordDamaged` if what the edits read of a counter is corrupt. A counter write must read the old value.
+   * Other types simply overwrite it.
+   */
+  #checkCounter(path: Path, row: Row, edits: readonly Edit[]): void {
+    if (!(row instanceof SplitRow) || edits.some((edit) => edit.path === path && !edit.isOwnOnly))
+      readStored(path, () => isCounterPath(path) && counterValue(row.entries));
+    else if (this.actor !== null) row.shareOf(this.actor, row.liveOf(this.actor));
+  }
+
+  /**
    * Joins records that a peer read at one instant. `advertised` is the peer's clock at that instant. `ahead` is a
    * subset of it that includes every dot the local clock lacks. ⚑ exact-push, residue: the local clock gains only the
    * dots received. All other newly covered dots go into the causal context of these records.
    */
-  receive(records: readonly SentRecord[], advertised: DotSet, ahead: Clock): void {
+  receive(all: readonly SentRecord[], advertised: DotSet, ahead: Clock): void {
+    for (const record of all) if (record.isPartial) this.#receivePartial(record);
+    const records = all.filter(({ isPartial }) => !isPartial);
+    if (records.length === 0) return;
     const unsent = ahead.clone();
     // Exclude omitted dots too. If the sender is wrong to assume that the clock has one, this replica must not claim to
     // have seen it.
@@ -374,6 +463,17 @@ export class Engine extends Records {
         this.write(path, before, { entries: after, causalContext: kept });
       for (const { kind, actor, n } of entries) if (kind !== 'omitted') this.learn(actor, n, n);
     }
+  }
+
+  /** ⚑ partial-record: the record's own causal context is all that it covers. */
+  #receivePartial({ path, entries, causalContext }: SentRecord): void {
+    const covered = causalContext ?? new Clock();
+    const before = this.readOf(path, new Set(entries.map(({ actor }) => actor)));
+    const after = join(before.entries, entries, this.clock, this.coverage(before, path), covered);
+    const kept = this.#extended(before.causalContext, this.#lacking(covered));
+    if (after !== before.entries || kept !== before.causalContext)
+      this.write(path, before, { entries: after, causalContext: kept });
+    for (const entry of entries) if (entry.kind === 'live') this.learn(entry.actor, entry.n, entry.n);
   }
 
   /**
@@ -443,12 +543,12 @@ export class Engine extends Records {
     const page = Array.from(this.#empty.range(this.#emptyFrom, KEYS_END, { limit: EMPTY_ROWS_AT_ONCE }));
     let keptCount = 0;
     for (const [path] of page) {
-      const row = this.read(path);
+      const row = this.readOf(path, []);
       if (row.entries.length === 0 && this.ownCausalContextOf(row) !== null) {
         keptCount++;
         continue;
       }
-      if (row.entries.length === 0) this.write(path, row, EMPTY_ROW);
+      if (row.entries.length === 0) this.write(path, row, { entries: row.entries, causalContext: null });
       this.#empty.delete(path);
     }
     const isAtEnd = page.length < EMPTY_ROWS_AT_ONCE;
@@ -472,6 +572,8 @@ export class Engine extends Records {
       for (const [key] of [...index.range('', KEYS_END)]) index.delete(key);
     }
     for (const path of corrupt) this.#storedRows.delete(path);
+    this.counters.dropHeadless();
+    this.#unsplit.clear();
     this.lists.forget('');
     const held = new Clock();
     this.#uncovered.clear();
@@ -623,15 +725,33 @@ export class Engine extends Records {
       after = { entries: after.entries, causalContext: this.#share(after.causalContext) };
     super.write(path, before, after);
     if (after.causalContext instanceof Clock) this.#uncover(after.causalContext);
+    const isLarge = before.head !== undefined || before instanceof UnsplitRow;
+    if (!isLarge || before.entries === after.entries) return this.#observer.changed?.(path, before, after);
+    const only = ({ entries, causalContext }: Row, other: Row): Row => ({
+      entries: without(entries, other.entries),
+      causalContext,
+    });
+    this.#observer.changed?.(path, only(before, after), only(after, before));
+  }
+
+  protected override put(path: Path, before: Row, after: Row): void {
+    if (this.#unsplit.size > 0 && this.#unsplit.delete(path)) this.#readRows.forgetAhead();
+    const hadContext = before.head !== undefined && this.#unpruned(before.causalContext) !== null;
+    if (path.endsWith('\0c') && this.counters.write(path, before, after, hadContext, this.#guarded(path))) {
+      if ((this.#resolve(after.causalContext)?.actorCount ?? 0) > HEAD_ACTORS_MAX) this.#notePrunable(path);
+      return;
+    }
+    super.put(path, before, after);
     this.#note(path, before, after);
-    this.#observer.changed?.(path, before, after);
+  }
+
+  #notePrunable(path: Path): void {
+    this.#empty.put(path, null);
+    this.#mayHaveEmpty = true;
   }
 
   #note(path: Path, before: Row, after: Row): void {
-    if (after.entries.length === 0 && after.causalContext !== null) {
-      this.#empty.put(path, null);
-      this.#mayHaveEmpty = true;
-    }
+    if (after.entries.length === 0 && after.causalContext !== null) this.#notePrunable(path);
     const expiredBefore = expiryOf(before.entries);
     const expiresAfter = expiryOf(after.entries);
     if (expiredBefore === expiresAfter) return;

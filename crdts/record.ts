@@ -26,7 +26,7 @@
  */
 import { type Reader, refuseUnless, type Writer } from './bytes.ts';
 import { Clock, type DotSet } from './clock.ts';
-import { type Actor, NUMBERS_END } from './dot.ts';
+import { type Actor, type Dot, NUMBERS_END } from './dot.ts';
 import type { Timestamp } from './timestamp.ts';
 
 /**
@@ -55,6 +55,27 @@ export type CausalContext = null | Clock | number;
 export interface Row {
   readonly entries: readonly Entry[];
   readonly causalContext: CausalContext;
+  /** Set if the row is a split counter (large-counters.ts), or part of one. */
+  readonly head?: Head;
+  /** `entries` has only the live dots of certain actors. Writing the row leaves the other dots unchanged. */
+  readonly isPartial?: true;
+  /** For a large counter: a stand-in for `entries` with the same value and presence, whose dots are not real. */
+  readonly summary?: readonly Entry[];
+  /** For a large counter: finds one actor's live dots without reading the others. */
+  liveOf?(actor: Actor): readonly Entry[];
+  /** For a split counter: returns its tombstones without reading its live dots. */
+  tombstones?(): readonly Entry[];
+}
+
+/** What a split counter keeps under its own path. */
+export interface Head {
+  readonly value: bigint;
+  readonly liveCount: number;
+  /** Identifies the set of dots held. */
+  readonly checksum: number;
+  readonly tombstones: Clock;
+  /** A reset that is only in the causal context may have removed dots. Meaningless once that context is pruned. */
+  readonly mayHideReset: boolean;
 }
 
 export const EMPTY_ROW: Row = { entries: [], causalContext: null };
@@ -74,6 +95,18 @@ const NAMED_MIN = 32;
 function finderIn(entries: readonly Entry[]): (dot: Entry) => boolean {
   const names = entries.length < NAMED_MIN ? null : namesOf(entries);
   return ({ actor, n }) => names?.has(actor + n) ?? entries.some((entry) => entry.n === n && entry.actor === actor);
+}
+
+/** Returns the entries of `all` that are not in `others`, comparing by identity. */
+export function without(all: readonly Entry[], others: readonly Entry[]): Entry[] {
+  const set = others.length < NAMED_MIN ? null : new Set(others);
+  return all.filter((entry) => !(set?.has(entry) ?? others.includes(entry)));
+}
+
+/** Returns the row's entry for a dot, without reading all of a large counter. */
+export function entryOf(row: Row, { actor, n }: Dot): Entry | undefined {
+  const isIt = (entry: Entry): boolean => entry.n === n && entry.actor === actor;
+  return row.liveOf?.(actor).find(isIt) ?? (row.tombstones?.() ?? row.entries).find(isIt);
 }
 
 /**
@@ -135,6 +168,8 @@ export function pushed<Each>(entries: Each[], entry: Each): Each[] {
 }
 
 const KINDS: readonly EntryKind[] = ['live', 'ghost', 'omitted'];
+/** On the wire, takes the place of the kind for the live dots of a partial record. */
+const PARTIAL = 3;
 const HAS_EXPIRY = 4;
 
 const flagsOf = ({ kind, expires }: Entry): number => KINDS.indexOf(kind) + (expires === 0 ? 0 : HAS_EXPIRY);
@@ -189,6 +224,11 @@ export interface SentRecord {
   readonly path: string;
   readonly entries: readonly Entry[];
   readonly causalContext: Clock | null;
+  /**
+   * The record has only some additions to a counter, at least one. The sender's clock is not its coverage: it says
+   * nothing about dots outside its entries and its causal context.
+   */
+  readonly isPartial?: true;
 }
 
 /**
@@ -204,14 +244,14 @@ export function writeRecords(writer: Writer, records: readonly SentRecord[]): vo
   for (const actor of actors.keys()) writer.byteString(actor);
   const lastN = new Array<number>(actors.size).fill(0);
   let lastTime = 0;
-  for (const { path, entries, causalContext } of records) {
+  for (const { path, entries, causalContext, isPartial } of records) {
     writer.byteStringBlob(path);
     writer.varint(2 * entries.length + (causalContext === null ? 0 : 1));
     if (causalContext !== null) causalContext.write(writer);
     for (const entry of entries) {
       const actor = actors.get(entry.actor) as number;
       // One byte holds the flags and the index of any of the first 16 actors. Most messages have no more.
-      writer.varint(8 * actor + flagsOf(entry));
+      writer.varint(8 * actor + (isPartial && entry.kind === 'live' ? PARTIAL : flagsOf(entry)));
       writer.zigzag(entry.n - (lastN[actor] as number));
       lastN[actor] = entry.n;
       if (entry.kind === 'omitted') continue;
@@ -223,8 +263,11 @@ export function writeRecords(writer: Writer, records: readonly SentRecord[]): vo
   }
 }
 
-/** Reads records up to the reader's end. Payloads are copied, so that they do not retain the message. */
-export function readRecords(reader: Reader, pathBytesMax: number): SentRecord[] {
+/**
+ * Reads records up to the reader's end. Payloads are copied, so that they do not retain the message. Partial records
+ * are `Malformed` unless `mayBePartial`.
+ */
+export function readRecords(reader: Reader, pathBytesMax: number, mayBePartial = false): SentRecord[] {
   const actors: { readonly actor: Actor; lastN: number }[] = [];
   for (let left = reader.varint(); left > 0; left--) actors.push({ actor: reader.byteString(8) as Actor, lastN: 0 });
   let lastTime = 0;
@@ -235,13 +278,16 @@ export function readRecords(reader: Reader, pathBytesMax: number): SentRecord[] 
     const head = reader.varint();
     const causalContext = head % 2 === 1 ? Clock.read(reader) : null;
     let entries: Entry[] = [];
+    let isPartial = false;
     for (let left = Math.floor(head / 2); left > 0; left--) {
       const first = reader.varint();
       const flags = first % 8;
       const named = actors[(first - flags) / 8];
       refuseUnless(named !== undefined, RECORD);
       const { actor } = named;
-      const kind = kindOf(flags);
+      const isAddition = mayBePartial && flags === PARTIAL;
+      isPartial ||= isAddition;
+      const kind = isAddition ? 'live' : kindOf(flags);
       const n = named.lastN + reader.zigzag();
       named.lastN = n;
       let time = 0;
@@ -255,7 +301,7 @@ export function readRecords(reader: Reader, pathBytesMax: number): SentRecord[] 
       refuseUnless(n > 0 && n < NUMBERS_END && time >= 0 && time < NUMBERS_END, RECORD);
       entries = pushed(entries, { actor, n, time, kind, expires, body });
     }
-    records.push({ path, entries, causalContext });
+    records.push(isPartial ? { path, entries, causalContext, isPartial } : { path, entries, causalContext });
   }
   return records;
 }

@@ -38,6 +38,8 @@ export interface Edit {
   readonly decide: (seen: readonly Entry[], dot: Dot) => Decision | null;
   /** The current row, if the caller has just read it and writes nothing else first. */
   readonly row?: Row;
+  /** The edit depends only on the live dots of the writing actor, so `seen` may lack the others. */
+  readonly isOwnOnly?: true;
   /** If the edit replaces only specific dots, their names (`namesOf`). This lets another tab reproduce the edit. */
   readonly replaces?: ReadonlySet<string>;
 }
@@ -114,6 +116,11 @@ export class Records {
     return this.#rows.get(path) ?? EMPTY_ROW;
   }
 
+  /** Returns a row with at least the live dots of these actors, which may be written back. */
+  readOf(path: Path, _actors: Iterable<Actor>): Row {
+    return this.read(path);
+  }
+
   /** A token that changes with every write. */
   get revision(): object {
     return (this.#revision ??= {});
@@ -184,7 +191,7 @@ export class Records {
   apply(edit: Edit, time: Timestamp): Dot | null {
     const actor = this.actor;
     if (actor === null) throw needsActor('NoActor');
-    const before = this.read(edit.path);
+    const before = edit.isOwnOnly ? this.readOf(edit.path, [actor]) : this.read(edit.path);
     const dot = { actor, n: this.clock.max(actor) + 1 };
     // A peer has falsely claimed events of this actor up to the last possible number.
     if (dot.n >= NUMBERS_END) throw needsActor('ActorInUse');
@@ -220,7 +227,7 @@ export class Records {
     const dead = scope.minus(held);
     while (!dead.isEmpty)
       for (const { actor, n, path } of this.walk(dead, DEAD_DOTS_MAX))
-        this.#remove(path, this.read(path), actor, n, 'live');
+        this.#remove(path, this.readOf(path, [actor]), actor, n, 'live');
   }
 
   /**
@@ -235,7 +242,7 @@ export class Records {
   #remove(path: Path, before: Row, actor: Actor, n: number, kind: EntryKind): boolean {
     const entries = before.entries.filter((entry) => entry.n !== n || entry.actor !== actor || entry.kind !== kind);
     const isThere = entries.length < before.entries.length;
-    if (isThere) this.write(path, before, { ...before, entries });
+    if (isThere) this.write(path, before, { entries, causalContext: before.causalContext });
     return isThere;
   }
 
@@ -255,8 +262,7 @@ export class Records {
   protected write(path: Path, before: Row, after: Row): void {
     this.#revision = undefined;
     if (before.entries !== after.entries) this.lists.written(path, before.entries, after.entries);
-    if (after.entries.length === 0 && after.causalContext === null) this.#rows.delete(path);
-    else this.#rows.put(path, after);
+    this.put(path, before, after);
     // Kept entries normally precede new ones, in their old order. An entry out of order is just unindexed and indexed
     // again.
     let kept = 0;
@@ -270,6 +276,11 @@ export class Records {
       if (entry.kind === 'ghost') this.tombstoneDots.delete(key);
     }
     for (; kept < after.entries.length; kept++) this.index(path, after.entries[kept] as Entry);
+  }
+
+  protected put(path: Path, _before: Row, after: Row): void {
+    if (after.entries.length === 0 && after.causalContext === null) this.#rows.delete(path);
+    else this.#rows.put(path, after);
   }
 
   protected index(path: Path, entry: Entry): void {

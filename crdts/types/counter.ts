@@ -25,11 +25,12 @@
  * (docs/internals/decisions/0004).
  */
 import { Reader, refuseUnless, Writer } from '../bytes.ts';
+import { Clock } from '../clock.ts';
 import type { Actor } from '../dot.ts';
 import type { Edit } from '../records.ts';
 import { HearsayError } from '../error.ts';
 import type { Path } from '../path.ts';
-import { type Entry, ofKind } from '../record.ts';
+import { type Entry, ofKind, type SentRecord } from '../record.ts';
 
 /** The sum of all additions and the sum of all subtractions. */
 export interface Totals {
@@ -108,6 +109,33 @@ export function counterValue(entries: readonly Entry[]): bigint {
   return value;
 }
 
+/**
+ * Returns one dot that reads like a whole counter with this value, or null if the value does not fit one dot. `name`
+ * distinguishes the states of the counter.
+ */
+export function summaryOf(value: bigint, isPresent: boolean, name: number): Entry[] | null {
+  const amount = Number(value);
+  if (!Number.isSafeInteger(amount)) return null;
+  const actor = '\xff'.repeat(8) as Actor;
+  writer.reset();
+  if (isPresent) writeTotals(grown({ actor, begin: 1, plus: 0, minus: 0 }, amount));
+  return [{ actor, n: name, time: 0, kind: isPresent ? 'live' : 'ghost', expires: 0, body: writer.finish() }];
+}
+
+/**
+ * Gives a partial record its causal context. ⚑ partial-record: an addition replaced the earlier dots of its chain, and
+ * nothing else. The actor's events between the chain's start and the addition are those dots, or are at other paths.
+ */
+export function withChainContext(record: SentRecord): SentRecord {
+  const causalContext = new Clock();
+  for (const entry of ofKind(record.entries, 'live')) {
+    const begin = Math.max(1, chainBegin(entry));
+    if (begin < entry.n) causalContext.add(entry.actor, begin, entry.n);
+  }
+  for (const { actor, n } of record.entries) causalContext.remove(actor, n);
+  return { ...record, causalContext };
+}
+
 /** Returns true while any addition survives, even if the sum is 0. */
 export const isCounterPresent = (entries: readonly Entry[]): boolean => ofKind(entries, 'live').length > 0;
 
@@ -120,6 +148,7 @@ export function addToCounter(path: Path, amount: number): Edit {
   }
   return {
     path,
+    isOwnOnly: true,
     decide(seen, { actor, n }) {
       const [own] = ofKind(seen, 'live')
         .filter((entry) => entry.actor === actor)

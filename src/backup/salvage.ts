@@ -70,17 +70,22 @@ export function settle(store: OrderedStore, gaps: readonly Gap[]): Lost {
 
 function lostIn(engine: Engine): Set<Path> {
   const lost = new Set<Path>();
+  const legible = new Set<Path>();
   for (let after: HeldDot | undefined; ; ) {
     const page = engine.indexed(DOTS_AT_ONCE, after);
-    for (const held of page) if (!lost.has(held.path) && !isHeld(engine, held)) lost.add(held.path);
+    for (const held of page) if (!lost.has(held.path) && !isHeld(engine, held, legible)) lost.add(held.path);
     after = page.at(-1);
     if (page.length < DOTS_AT_ONCE) return lost;
   }
 }
 
-function isHeld(engine: Engine, held: HeldDot): boolean {
+/** `legible` holds the large counters that were checked, so that each is read only once. */
+function isHeld(engine: Engine, held: HeldDot, legible: Set<Path>): boolean {
   try {
-    return isLegible(held.path, engine.rowOf(held));
+    const row = engine.rowOf(held);
+    if (legible.has(held.path)) return true;
+    if (row.liveOf !== undefined) legible.add(held.path);
+    return isLegible(held.path, row);
   } catch (error) {
     if (isCorruptionError(error)) return false;
     throw error;

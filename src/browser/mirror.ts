@@ -64,12 +64,12 @@ export class Mirror {
   }
 
   entries(path: Path): readonly Entry[] {
-    return this.#removals.seen(path, this.engine.read(path).entries);
+    return this.#removals.shown(path, this.engine.read(path));
   }
 
   *scan(start: Path, end: Path, reverse: boolean): Generator<readonly [Path, readonly Entry[]]> {
-    for (const [path, { entries }] of this.engine.rows(start, end, reverse)) {
-      yield [path, this.#removals.seen(path, entries)];
+    for (const [path, row] of this.engine.rows(start, end, reverse)) {
+      yield [path, this.#removals.shown(path, row)];
     }
   }
 

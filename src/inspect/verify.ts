@@ -303,16 +303,15 @@ class Verification {
 
   #checkDot(key: Key, path: Path): void {
     const dot = dotOfKey(key);
-    const row = this.#engine.storedRow(path);
     // An unreadable record has already been reported.
-    if (row !== null && entryOf(row, dot) === undefined) this.#found('record-missing', path, dot);
+    if (this.#engine.storedEntry(path, dot) === undefined) this.#found('record-missing', path, dot);
   }
 
   #checkTombstone(key: Key): void {
     const dot = dotOfKey(key);
     const path = this.#engine.pathOf(dot.actor, dot.n);
-    const row = path === null ? undefined : this.#engine.storedRow(path);
-    if (row !== null && entryOf(row, dot)?.kind !== 'ghost') this.#found('ghost-stray', path, dot);
+    const entry = path === null ? undefined : this.#engine.storedEntry(path, dot);
+    if (entry !== null && entry?.kind !== 'ghost') this.#found('ghost-stray', path, dot);
   }
 
   #checkExpiry(key: Key): void {
@@ -349,6 +348,3 @@ class Verification {
     }
   }
 }
-
-const entryOf = (row: Row | undefined, { actor, n }: Dot): Entry | undefined =>
-  row?.entries.find((entry) => entry.actor === actor && entry.n === n);

@@ -35,6 +35,7 @@ const LONE = 2;
 const READS_GONE = 4;
 const HAS_KEYS = 8;
 const READS_SKETCHES = 16;
+const READS_PARTIAL = 32;
 
 const CODES = {
   hello: 1,
@@ -93,6 +94,7 @@ function itemsOf(m: Message): unknown[] {
         (m.role === 'leaf' ? LEAF : 0) +
           (m.isLone ? LONE : 0) +
           (m.readsGone ? READS_GONE : 0) +
+          (m.readsPartial ? READS_PARTIAL : 0) +
           (m.hasKeys ? HAS_KEYS : 0) +
           (m.readsSketches ? READS_SKETCHES : 0),
         m.actor,
@@ -271,6 +273,7 @@ function readHello(items: Items): Hello {
     clockHash: items.bytes(8),
     floorsHash: items.bytes(8),
     ...((flags & READS_GONE) !== 0 && { readsGone: true }),
+    ...((flags & READS_PARTIAL) !== 0 && { readsPartial: true }),
     ...((flags & HAS_KEYS) !== 0 && { hasKeys: true }),
     ...((flags & READS_SKETCHES) !== 0 && { readsSketches: true }),
   };

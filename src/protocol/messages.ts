@@ -80,6 +80,8 @@ export interface Hello {
   readonly readsGone?: true;
   /** The sender understands `Ask.retries`, `Entries.sketches` and `Alive.clockHash`. */
   readonly readsSketches?: true;
+  /** The sender understands partial records (`SentRecord.isPartial`). */
+  readonly readsPartial?: true;
   /** Only with `isLone`: the sender holds keys, which would be merged into the cluster that it joins. */
   readonly hasKeys?: true;
 }

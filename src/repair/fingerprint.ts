@@ -11,7 +11,7 @@
  * record has a time to live depends only on its live dots, so a record may enter or leave the sum whenever it changes.
  */
 import { fromByteString, Writer } from '../../crdts/bytes.ts';
-import { EMPTY_ROW, type Entry, expiryOf, type Row } from '../../crdts/record.ts';
+import { EMPTY_ROW, type Entry, expiryOf, type Row, without } from '../../crdts/record.ts';
 
 export const FINGERPRINT_BYTES = 16;
 
@@ -43,8 +43,8 @@ export class Fingerprint {
   change(path: string, before: Row, after: Row): void {
     const gone = counted(before);
     const come = counted(after);
-    for (const entry of gone) if (!come.includes(entry)) this.#sum(path, entry, -1);
-    for (const entry of come) if (!gone.includes(entry)) this.#sum(path, entry, 1);
+    for (const entry of without(gone, come)) this.#sum(path, entry, -1);
+    for (const entry of without(come, gone)) this.#sum(path, entry, 1);
   }
 
   add(other: Fingerprint): void {

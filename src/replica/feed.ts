@@ -264,7 +264,8 @@ export class Feed {
     phase.hasBegun = true;
     let count = 0;
     let bytes = 0;
-    for (const [path, { entries }] of this.#source.rows(phase.cursor, this.#end)) {
+    for (const [path, row] of this.#source.rows(phase.cursor, this.#end)) {
+      const entries = row.summary ?? row.entries;
       phase.cursor = `${path}\x00`;
       const item = { type: 'state', path, entries } as const;
       if (entries.some(({ kind }) => kind === 'live')) {
@@ -287,7 +288,8 @@ export class Feed {
   }
 
   #state(path: Path): StateItem {
-    return { type: 'state', path, entries: this.#source.read(path).entries };
+    const row = this.#source.read(path);
+    return { type: 'state', path, entries: row.summary ?? row.entries };
   }
 
   #page(items: readonly FeedItem[], after: Clock): FeedPage {

@@ -118,14 +118,14 @@ export class Meeting {
       isLone: link.introduction.isLone,
       readsGone: true,
       readsSketches: true,
+      readsPartial: true,
       ...(link.introduction.isLone && this.#hasKeys() && { hasKeys: true }),
     };
     link.say(hello, this.#core.batch());
   }
 
   #hasKeys(): boolean {
-    const [first] = this.#core.engine.storedRows(endOfPrefix(SYSTEM), PATHS_END);
-    return first !== undefined;
+    return this.#core.engine.hasRows(endOfPrefix(SYSTEM), PATHS_END);
   }
 
   /** Handles the peer's hello. Throws `HelloRepeated` or `Malformed`. */
@@ -155,6 +155,7 @@ export class Meeting {
       interests: hello.interests === null ? null : decodeInterests(hello.interests),
       readsGone: hello.readsGone === true,
       readsSketches: hello.readsSketches === true,
+      readsPartial: hello.readsPartial === true,
     };
     const refused = this.#parts.leaves.admit(link);
     if (refused !== null) return this.hangUp(link, ...refused);

@@ -237,12 +237,11 @@ class ReadingHost implements Host<never> {
   }
 
   entries(path: Path): readonly Entry[] {
-    return this.#removed.seen(path, this.#engine.read(path).entries);
+    return this.#removed.shown(path, this.#engine.read(path));
   }
 
   *scan(start: Path, end: Path, reverse = false): Generator<readonly [Path, readonly Entry[]]> {
-    for (const [path, { entries }] of this.#engine.rows(start, end, reverse))
-      yield [path, this.#removed.seen(path, entries)];
+    for (const [path, row] of this.#engine.rows(start, end, reverse)) yield [path, this.#removed.shown(path, row)];
   }
 
   readonly check = checkHandleOptions;

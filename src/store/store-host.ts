@@ -91,7 +91,7 @@ export class StoreHost implements Host<Write> {
   }
 
   #read(path: Path): readonly Entry[] {
-    return this.#removed.seen(path, this.#engine.read(path).entries);
+    return this.#removed.shown(path, this.#engine.read(path));
   }
 
   scan(start: Path, end: Path, reverse = false): Iterable<readonly [Path, readonly Entry[]]> {
@@ -100,8 +100,7 @@ export class StoreHost implements Host<Write> {
   }
 
   *#rows(start: Path, end: Path, reverse: boolean): Generator<readonly [Path, readonly Entry[]]> {
-    for (const [path, { entries }] of this.#engine.rows(start, end, reverse))
-      yield [path, this.#removed.seen(path, entries)];
+    for (const [path, row] of this.#engine.rows(start, end, reverse)) yield [path, this.#removed.shown(path, row)];
   }
 
   /** An open batch, a delete in progress, a failure and closing all change what is read without a write to the engine. */

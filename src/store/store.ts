@@ -408,7 +408,8 @@ export class Store extends Handles<Write> {
   copies(key: string): Copies {
     const start = keyPrefix(key);
     const dots = [];
-    for (const [, { entries }] of this.#engine.rows(start, endOfPrefix(start))) dots.push(...entries);
+    for (const [, { entries }] of this.#engine.rows(start, endOfPrefix(start)))
+      for (const entry of entries) dots.push(entry);
     const members = this.#node.memberIds();
     const holders = new Set(this.#node.holdersOf(dots));
     return {

@@ -142,7 +142,8 @@ export class Answers {
    * Whether the peer has all dots of the row. With `isSoonEnough`, dots in flight count too.
    * ⚑ answer-alive: they must not count when live dots are listed. The peer could refuse them and still apply the list.
    */
-  #hasAll({ entries }: Row, isSoonEnough: boolean): boolean {
+  #hasAll(row: Row, isSoonEnough: boolean): boolean {
+    const { entries } = this.#outbox.needed(row);
     const { peer } = this.#link;
     return entries.every((entry) => (isSoonEnough ? this.#outbox.willHave(entry) : peer.has(entry.actor, entry.n)));
   }

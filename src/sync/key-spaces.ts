@@ -8,6 +8,7 @@
  */
 export const KEY_SPACES: Readonly<Record<string, string>> = {
   r: 'records',
+  n: 'the dots of large counters',
   i: 'the dot index, grouped entries',
   d: 'the dot index, ungrouped entries',
   g: 'tombstones',

@@ -16,7 +16,7 @@
 import { Clock } from '../../crdts/clock.ts';
 import type { Actor } from '../../crdts/dot.ts';
 import type { SentRecord } from '../../crdts/record.ts';
-import type { Path } from '../../crdts/path.ts';
+import { type Path, SYSTEM } from '../../crdts/path.ts';
 import { type LeafRights, notPermitted, OPERATIONS } from '../cluster/grants.ts';
 import { isEstablished } from '../cluster/membership.ts';
 import { MESSAGE_BYTES_MAX } from '../protocol/messages.ts';
@@ -26,13 +26,17 @@ import { checkCausalContext, checkScopes, leafClockBytesMax } from './leaf-clock
 import type { Link } from './link.ts';
 import type { Trust } from './trust.ts';
 
-/**
- * Dots per record up to which a leaf may add more. A join compares every pair, which takes half a second at this limit.
- * A counter has one dot for each process run that added to it.
- */
+/** Dots per record up to which a leaf may add more. For a counter, it limits the dots of one actor and of one message. */
 const LEAF_RECORD_DOTS_MAX = 20_000;
+/**
+ * The limit for a counter, which has one dot for each process run that added to it. The whole record must fit one
+ * message (weight.ts), with room for the additions of members.
+ */
+const LEAF_COUNTER_DOTS_MAX = 400_000;
 /** Total payload of such a record. A reader holds all of it in memory, and version 0.1.0 sends it as one message. */
 const LEAF_RECORD_BYTES_MAX = MESSAGE_BYTES_MAX / 2;
+/** Total payload of a counter. A reset tombstone takes 11 bytes or more per chain, and each chain gets a stored key. */
+const LEAF_COUNTER_BYTES_MAX = 8 * 2 ** 20;
 /** Dots read from the index at a time. */
 const WALK_DOTS = 2_000;
 
@@ -58,17 +62,25 @@ export class LeafTrust implements Trust {
   }
 
   /** Whether the joined record would exceed the limits for a leaf. Dots that the leaf has replaced do not count. */
-  #isTooLarge({ path, entries }: SentRecord): boolean {
+  #isTooLarge({ path, entries, isPartial }: SentRecord): boolean {
     const { peer } = this.#link;
-    if (entries.length > LEAF_RECORD_DOTS_MAX) return true;
+    const { engine } = this.#core;
+    const isCounter = path.endsWith('\0c') && !path.startsWith(SYSTEM);
+    const dotsMax = isCounter ? LEAF_COUNTER_DOTS_MAX : LEAF_RECORD_DOTS_MAX;
+    const added = entries.filter(({ kind }) => kind !== 'omitted');
+    if (entries.length > dotsMax || added.length > LEAF_RECORD_DOTS_MAX) return true;
+    const row = engine.read(path);
+    for (const actor of new Set(added.map((entry) => entry.actor)))
+      if ((row.liveOf?.(actor).length ?? 0) + added.length > LEAF_RECORD_DOTS_MAX) return true;
+    if (isPartial) return (row.head?.liveCount ?? row.entries.length) + added.length > dotsMax;
     const sent = new Map(entries.map((entry) => [entry.actor + entry.n, entry.kind]));
-    const kept = this.#core.engine.read(path).entries.filter(({ actor, n }) => {
+    const kept = row.entries.filter(({ actor, n }) => {
       const kind = sent.get(actor + n);
       return kind === 'omitted' || (kind === undefined && !peer.has(actor, n));
     });
     let bytes = 0;
     for (const { body } of [...kept, ...entries]) bytes += body.length;
-    return sent.size + kept.length > LEAF_RECORD_DOTS_MAX || bytes > LEAF_RECORD_BYTES_MAX;
+    return added.length + kept.length > dotsMax || bytes > (isCounter ? LEAF_COUNTER_BYTES_MAX : LEAF_RECORD_BYTES_MAX);
   }
 
   checkRecords(records: readonly SentRecord[]): void {

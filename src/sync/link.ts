@@ -115,6 +115,8 @@ export interface PeerInfo {
   /** See `Hello.readsGone`. */
   readonly readsGone: boolean;
   readonly readsSketches: boolean;
+  /** See `Hello.readsPartial`. */
+  readonly readsPartial: boolean;
 }
 
 /** Whether a peer gets a writer's events only from here, and until when that is assumed. */

@@ -19,12 +19,14 @@ import { Writer } from '../../crdts/bytes.ts';
 import { documentsAt } from '../../crdts/chunk-path.ts';
 import { Clock, dotCountOf } from '../../crdts/clock.ts';
 import { isCorruptionError } from '../../crdts/engine.ts';
+import { SplitRow } from '../../crdts/large-counters.ts';
 import { endOfPrefix, type Path } from '../../crdts/path.ts';
 import { type Entry, NO_BYTES, pushed, type Row, type SentRecord, writeRecords } from '../../crdts/record.ts';
 import { FRAME_BYTES_MAX, type Message, MESSAGE_BYTES_MAX, WINDOW_BYTES_MAX } from '../protocol/messages.ts';
 import type { Core } from './core.ts';
 import { BACKLOG_BYTES_MAX, type Link } from './link.ts';
 import { sizeOf } from './sizes.ts';
+import { isBelow } from './watermarks.ts';
 
 /** Payload bytes of one record per message. It is well below `MESSAGE_BYTES_MAX` to leave room for the metadata. */
 const PORTION_BYTES_MAX = MESSAGE_BYTES_MAX / 4;
@@ -96,16 +98,35 @@ export class Outbox {
   }
 
   /**
+   * Narrows a split counter to the actors with an addition that the peer lacks. Returns any other row unchanged.
+   * ⚑ partial-record: additions alone are sent only to a peer that has every reset that took effect here. Such a reset
+   * is a tombstone in the row, a dropped tombstone below a GC watermark, or an event in the causal context.
+   */
+  needed(row: Row): Row {
+    if (!(row instanceof SplitRow) || this.#link.info?.readsPartial !== true) return row;
+    const { engine } = this.#core;
+    const { behind } = this.#link.peer;
+    const { tombstones, mayHideReset, liveCount } = row.head;
+    if (!tombstones.intersect(behind).isEmpty || isBelow(behind, engine.watermarks) || engine.isWidened) return row;
+    if (mayHideReset && engine.ownCausalContextOf(row) !== null) return row;
+    const live = behind.actorCount > liveCount ? row.entries : [...behind.actors()].flatMap((each) => row.liveOf(each));
+    const actors = new Set(live.filter(({ actor, n }) => behind.has(actor, n)).map(({ actor }) => actor));
+    return row.part(live.filter(({ actor, kind }) => kind === 'live' && actors.has(actor)));
+  }
+
+  /**
    * The record's current state for sending. Dots that the peer already has lose their payload, or are left out if they
    * are tombstones.
    */
-  recordOf(path: Path, row: Row): SentRecord {
+  recordOf(path: Path, whole: Row): SentRecord {
+    const row = this.needed(whole);
     const { peer } = this.#link;
     let entries: Entry[] = [];
     for (const entry of row.entries) {
       if (!peer.has(entry.actor, entry.n)) entries = pushed(entries, entry);
       else if (entry.kind === 'live') entries.push(omitted(entry));
     }
+    if (row.isPartial) return { path, entries, causalContext: null, isPartial: true };
     return { path, entries, causalContext: this.#core.engine.causalContextOf(row, path) };
   }
 
@@ -149,7 +170,11 @@ export class Outbox {
 
   #sendPortion(records: readonly SentRecord[], nowMs: number, isPush: boolean): void {
     const { shard } = this.#core.engine;
-    writeRecords(writer.reset(), records);
+    // Without an addition, a partial record would read as a whole one that is empty.
+    writeRecords(
+      writer.reset(),
+      records.filter(({ isPartial, entries }) => !isPartial || entries.length > 0),
+    );
     const advertised = this.#link.takeUnadvertised(nowMs);
     const dots = new Clock();
     for (const { entries } of records)

@@ -35,6 +35,7 @@ import { HearsayError } from '../../crdts/error.ts';
 import { isHashOf } from '../../crdts/hashed-clock.ts';
 import { PATH_BYTES_MAX } from '../../crdts/path.ts';
 import { readRecords, type SentRecord } from '../../crdts/record.ts';
+import { withChainContext } from '../../crdts/types/counter.ts';
 import {
   type Alive,
   type AliveRange,
@@ -167,8 +168,10 @@ export class Receiver {
 
   #records(message: Records): void {
     checkWeight(message.records, this.#trust.causalContextBytesMax);
-    const all = readRecords(new Reader(message.records), PATH_BYTES_MAX);
-    let good = all.filter((record) => this.#isGood(record));
+    const all = readRecords(new Reader(message.records), PATH_BYTES_MAX, true);
+    let good = all
+      .filter((record) => this.#isGood(record))
+      .map((each) => (each.isPartial ? withChainContext(each) : each));
     const isRefused = good.length < all.length;
     // ⚑ document-whole: the refused record may be part of a document.
     if (isRefused) good = good.filter(({ path }) => documentsAt(path) === null);

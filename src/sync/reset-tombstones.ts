@@ -23,13 +23,15 @@ import { Reader, Writer } from '../../crdts/bytes.ts';
 import { Clock, gapsIn } from '../../crdts/clock.ts';
 import { type Actor, type Dot, formatDot } from '../../crdts/dot.ts';
 import type { Entry, Row } from '../../crdts/record.ts';
-import { chainBegin, readMark } from '../../crdts/types/counter.ts';
+import { type Chain, chainBegin, readMark } from '../../crdts/types/counter.ts';
 import type { Run } from '../cluster/node-record.ts';
 import type { Core, Now } from './core.ts';
 import { encodeClock, type Link } from './link.ts';
 
 /** Reset tombstones tracked at a time. The others wait for a free slot. */
 const MARKS_MAX = 1_000;
+/** A reset tombstone of this size lists about a hundred chains. */
+const LARGE_MARK_BYTES = 1_024;
 /** About half a minute, at one sweep per second. */
 const SWEEPS_BETWEEN_QUESTIONS = 32;
 
@@ -102,6 +104,8 @@ export class ResetTombstones {
   readonly #core: Core;
   readonly #dropVouched: (mark: Dot) => void;
   readonly #waiting = new Map<string, Waiting>();
+  /** The chain for which each large reset tombstone was last kept. At most `MARKS_MAX`. */
+  readonly #keptFor = new Map<string, Chain>();
   readonly #claims = new Map<Link, Claim[]>();
   /** Reset tombstones that each link was recently asked about. */
   readonly #asked = new Map<Link, Clock>();
@@ -128,11 +132,31 @@ export class ResetTombstones {
    * Yields the reasons to keep a reset tombstone that every member has. It may be dropped if there are none. The
    * generator is lazy, so tracking starts only when nothing else keeps the tombstone.
    */
-  *waits({ entries }: Row, mark: Entry, grounds: Grounds): Generator<MarkWait> {
+  *waits(row: Row, mark: Entry, grounds: Grounds): Generator<MarkWait> {
+    const key = formatDot(mark.actor, mark.n);
+    // A large tombstone is usually kept for the same chain as last time, so the search resumes there.
+    const isResumed = grounds === 'heard' && mark.body.length >= LARGE_MARK_BYTES;
+    const last = isResumed ? this.#keptFor.get(key) : undefined;
+    if (last !== undefined) yield* this.#waitsOf(row, mark, [last], grounds);
     const chains = readMark(mark.body);
-    for (const { actor, begin } of chains)
+    for (const wait of this.#waitsOf(row, mark, chains, grounds)) {
+      if (isResumed) {
+        if (this.#keptFor.size >= MARKS_MAX) this.#keptFor.clear();
+        this.#keptFor.set(
+          key,
+          chains.find(({ actor }) => 'actor' in wait && actor === wait.actor) ?? (chains[0] as Chain),
+        );
+      }
+      yield wait;
+    }
+  }
+
+  *#waitsOf(row: Row, mark: Entry, chains: readonly Chain[], grounds: Grounds): Generator<MarkWait> {
+    for (const { actor, begin } of chains) {
+      const entries = row.liveOf?.(actor) ?? row.entries;
       if (entries.some((each) => each.kind === 'live' && each.actor === actor && chainBegin(each) === begin))
         yield { for: 'chain', actor };
+    }
     if (grounds === 'vouched') return;
     const heard = grounds === 'heard' ? this.#waitingFor(mark) : this.#heardOf(mark);
     if (heard === null) return yield { for: 'turn' };

@@ -313,7 +313,7 @@ export class Round {
           remaining.add(actor, n);
           continue;
         }
-        const row = engine.rowOf({ actor, n, path });
+        const row = this.#outbox.needed(engine.rowOf({ actor, n, path }));
         // ⚑ skip-known: unless it changed ahead of the walk, the record holds at least all dots that it held when the
         // round began.
         if (!this.#changed.has(path) && row.entries.every((entry) => this.#outbox.willHave(entry))) {
@@ -366,7 +366,7 @@ export class Round {
       const record = this.#outbox.recordOf(path, row);
       bytes += sizeOf(record);
       if (bytes > this.#link.recordsBytes && records.length > 0) break;
-      if (row.entries.length === 0) this.#core.count('round: empty record sent');
+      if (row.head === undefined && row.entries.length === 0) this.#core.count('round: empty record sent');
       records.push(record);
     }
     this.#outbox.sendRecords(records, now.monoMs);

@@ -17,7 +17,7 @@
 import { Clock, dotsOf } from '../../crdts/clock.ts';
 import type { Dot } from '../../crdts/dot.ts';
 import type { Path } from '../../crdts/path.ts';
-import type { Entry, Row } from '../../crdts/record.ts';
+import { type Entry, entryOf, type Row } from '../../crdts/record.ts';
 import type { Core, Now } from './core.ts';
 import { decodeClock, encodeClock, type Link } from './link.ts';
 import { type Grounds, isMark, ResetTombstones, type MarkWait } from './reset-tombstones.ts';
@@ -154,7 +154,7 @@ export class Tombstones {
     const path = engine.pathOf(actor, n);
     if (path === null) return null;
     const row = engine.read(path);
-    const entry = row.entries.find((each) => each.actor === actor && each.n === n);
+    const entry = entryOf(row, { actor, n });
     return entry?.kind === 'ghost' ? { path, row, entry } : null;
   }
 

@@ -7,7 +7,10 @@
  *
  *     put x=1, commit → batch 1      put x=2, commit → batch 2      sync → 1 is durable      crash → x = 1
  */
+import { Reader } from '../../crdts/bytes.ts';
+import { isHead, SplitRow } from '../../crdts/large-counters.ts';
 import { MemoryStore } from '../../crdts/memory.ts';
+import { type Row, readRow } from '../../crdts/record.ts';
 import type { Key, OrderedStore, RangeOptions } from '../../crdts/store.ts';
 import { KEY_SPACES } from '../sync/key-spaces.ts';
 
@@ -16,6 +19,12 @@ export type Backup = ReadonlyMap<Key, Uint8Array>;
 
 /** Called after every write. `value` is undefined for a delete. `disk.before` returns the previous value. */
 export type DiskWatch = (disk: SimulatedDisk, key: Key, value: Uint8Array | undefined) => void;
+
+/** The whole row of each version of a split counter, by the bytes of its head, which is written last. */
+const splitRows = new WeakMap<Uint8Array, Row>();
+
+/** Decodes the value of a record's key, on any simulated disk and at any time. */
+export const rowIn = (bytes: Uint8Array): Row => splitRows.get(bytes) ?? readRow(new Reader(bytes));
 
 export class SimulatedDisk implements OrderedStore {
   readonly #store = new MemoryStore();
@@ -47,6 +56,10 @@ export class SimulatedDisk implements OrderedStore {
     this.#keys.push(key);
     this.#before.push(this.#store.get(key));
     this.#store.put(key, value);
+    if (key.startsWith('r') && isHead(value)) {
+      const { entries, causalContext } = new SplitRow(value, this, `n${key.slice(1)}`, (read) => read());
+      splitRows.set(value, { entries, causalContext });
+    }
     this.#watch?.(this, key, value);
   }
 

@@ -23,12 +23,12 @@ import { DotIndex } from '../../crdts/dot-index.ts';
 import { Engine, numberOfKey } from '../../crdts/engine.ts';
 import { isPresent } from '../../crdts/handles.ts';
 import { type Path, parsePath, SYSTEM } from '../../crdts/path.ts';
-import { EMPTY_ROW, type Entry, expiryOf, readRow, type Row } from '../../crdts/record.ts';
+import { EMPTY_ROW, type Entry, expiryOf, type Row } from '../../crdts/record.ts';
 import { counterValue } from '../../crdts/types/counter.ts';
 import { NODES } from '../cluster/node-record.ts';
 import { verify } from '../inspect/verify.ts';
 import { Fingerprint } from '../repair/fingerprint.ts';
-import type { SimulatedDisk } from './disk.ts';
+import { rowIn, type SimulatedDisk } from './disk.ts';
 import { failure } from './failure.ts';
 import { isPathHeld } from './operations.ts';
 import { cheapHash } from './random.ts';
@@ -109,7 +109,7 @@ export function findingsOn(disk: SimulatedDisk): string[] {
 
 /** Decodes a row. A corrupted row reads as empty. */
 const rowOf = (bytes: Uint8Array | undefined): Row =>
-  bytes === undefined || isSame(bytes, GARBAGE) ? EMPTY_ROW : readRow(new Reader(bytes));
+  bytes === undefined || isSame(bytes, GARBAGE) ? EMPTY_ROW : rowIn(bytes);
 
 /** How a record is corrupted: only its row is lost, the row and all derived data are lost, or its bytes are garbage. */
 export type Rot = 'row' | 'whole' | 'garbled';

@@ -55,7 +55,7 @@ function withRecord(bytes: Uint8Array, other: (record: SentRecord) => SentRecord
   const frame = readFrame(bytes);
   if (frame?.message?.type !== 'records') return null;
   const { number, message } = frame;
-  const [first, ...rest] = readRecords(new Reader(message.records), PATH_BYTES_MAX);
+  const [first, ...rest] = readRecords(new Reader(message.records), PATH_BYTES_MAX, true);
   if (first === undefined) return null;
   const writer = new Writer();
   writeRecords(writer, [other(first), ...rest]);

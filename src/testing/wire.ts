@@ -33,7 +33,7 @@ function describeField(type: string, name: string, value: unknown, oracle: Oracl
   if (!(value instanceof Uint8Array)) return String(value);
   try {
     if (name === 'records') {
-      return readRecords(new Reader(value), PATH_BYTES_MAX)
+      return readRecords(new Reader(value), PATH_BYTES_MAX, true)
         .map(({ path, entries, causalContext }) => {
           const dots = entries.map(({ actor, n, kind }) => `${oracle.name(actor)}:${n} ${kind}`).join(', ');
           return `${JSON.stringify(path)} {${dots}}${causalContext === null ? '' : ` causal context ${describeClock(causalContext, oracle)}`}`;

@@ -465,6 +465,10 @@ function knowInPieces({ replica: { engine } }: WireNode): void {
     told.minus(engine.clock),
   );
   engine.receive([{ path: register('piece:none'), entries: [], causalContext: null }], told, told.minus(engine.clock));
+  // A counter that is large enough to be split.
+  const visits = counter('counter:large');
+  const runs = Array.from({ length: 40 }, (_, i) => entryOf(addToCounter(visits, i), actorOf(`run ${i}`), 1));
+  engine.receive([{ path: visits, entries: runs, causalContext: null }], new Clock(), new Clock());
   // Many runs of long ago, of which nothing is left: the clock is folded into one value.
   const ended = new Clock();
   for (let i = 0; i < 80; i++) ended.add(actorOf(`run ${i}`), 1, 1 + i);

@@ -25,6 +25,8 @@ export interface Frame {
 }
 
 const VERSION = 1;
+/** The version of frames once the store has split a large counter (crdts/large-counters.ts). Older code refuses them. */
+const SPLIT_VERSION = 2;
 
 /** Smaller logs are not compacted, because they load quickly anyway. */
 const LOG_BYTES_MIN = 256 * 1024;
@@ -80,6 +82,7 @@ export class RollingLog {
   #pass: { readonly since: number; readonly next: Key } | null = null;
   /** The oldest frame needed, according to the last frame loaded. */
   #needed = 0;
+  #version = VERSION;
 
   /** Whether a frame must be written even if no entry has changed. */
   get hasNews(): boolean {
@@ -99,6 +102,7 @@ export class RollingLog {
     const entries = new Writer();
     for (const [key, before] of changes) {
       const value = store.get(key);
+      if (key[0] === 'n') this.#version = SPLIT_VERSION;
       this.#storeBytes += sizeOf(key, value) - sizeOf(key, before);
       write(entries, key, value);
     }
@@ -106,7 +110,7 @@ export class RollingLog {
       this.#pass = { since: number, next: '' };
     if (this.#pass !== null) this.#goOn(this.#pass, entries, store);
     const head = new Writer();
-    head.varint(VERSION);
+    head.varint(this.#version);
     head.varint(this.#from);
     head.varint(this.#pass?.since ?? 0);
     head.byteStringBlob(this.#pass?.next ?? '');
@@ -146,7 +150,8 @@ export class RollingLog {
     if (this.#sizes.length === 0) this.#from = number;
     refuseUnless(number === this.next, `frame ${this.next} of the log is missing`);
     const reader = new Reader(bytes);
-    refuseUnless(reader.varint() === VERSION, 'the version of the log');
+    this.#version = reader.varint();
+    refuseUnless(this.#version === VERSION || this.#version === SPLIT_VERSION, 'the version of the log');
     this.#needed = reader.varint();
     const [since, next] = [reader.varint(), reader.byteStringBlob()];
     this.#pass = since === 0 ? null : { since, next };

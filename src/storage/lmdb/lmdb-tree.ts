@@ -51,6 +51,8 @@ export interface LmdbSettings {
   readonly isUnseen: boolean;
   /** The format to store with the first write, or null if the stored format is current. */
   readonly newFormat: string | null;
+  /** The format to store before the first key that starts with `letter`, or null if that needs no change. */
+  readonly laterFormat: { readonly letter: string; readonly format: string } | null;
   /** Set if the file has not been checked for corruption yet. It checks pages on demand until the full check ends. */
   readonly ahead?: LookingAhead | undefined;
   /** Runs once, after LMDB is closed. */
@@ -85,6 +87,7 @@ export class LmdbTree implements Tree {
   #isClosed = false;
   readonly #snapshots = new Set<LmdbSnapshot>();
   #writeCount = 0;
+  #isRaised = false;
   #newFormat: string | null;
   /** Set until the file has been checked. Writes wait for the check. */
   #ahead: LookingAhead | undefined;
@@ -188,6 +191,13 @@ export class LmdbTree implements Tree {
   }
 
   // ---------------------------------------------------------------- writing
+
+  raisesFormat(key: Key): boolean {
+    const later = this.#settings.laterFormat;
+    if (later === null || key[0] !== later.letter || this.#isRaised) return false;
+    this.#newFormat = later.format;
+    return (this.#isRaised = true);
+  }
 
   /**
    * lmdb starts writing while it is still receiving entries. It keeps references to the values and reads them later.

@@ -118,8 +118,10 @@ export interface Lmdb {
 /** The named database that holds all data. */
 export const RECORDS = 'records';
 /** Raise it when older code could misread what newer code writes. */
-const FORMAT_VERSION = 3;
-const FORMAT = `hearsay ${FORMAT_VERSION}`;
+const FORMAT_VERSION = 4;
+/** A store has this format until it splits a large counter (crdts/large-counters.ts), so older releases can open it. */
+const FORMAT = 'hearsay 3';
+const SPLIT = { letter: 'n', format: `hearsay ${FORMAT_VERSION}` };
 /** Stored as the format while a store is being built. */
 const UNFINISHED = 'hearsay unfinished';
 export const DATA_FILE = 'data.mdb';
@@ -347,7 +349,8 @@ async function openTree(
       mapSizeMax,
       isUnseen,
       ahead,
-      newFormat: format === null || format === FORMAT ? null : FORMAT,
+      newFormat: format === null || format === FORMAT || format === SPLIT.format ? null : FORMAT,
+      laterFormat: format === SPLIT.format || (format === null && isUnfinished) ? null : SPLIT,
       afterClose: async () => leave?.(),
     });
   } catch (cause) {
@@ -492,7 +495,8 @@ export async function finishLmdb(dir: string): Promise<void> {
   const lmdb = await loadLmdb(thisMachine);
   const root = lmdb.open(lmdbOptions({ dir }, thisMachine));
   try {
-    writeFormat(root, FORMAT);
+    const [split] = openRecords(root)?.getKeys({ start: SPLIT.letter, limit: 1 }) ?? [];
+    writeFormat(root, split?.startsWith(SPLIT.letter) === true ? SPLIT.format : FORMAT);
   } finally {
     await root.close();
   }

@@ -149,6 +149,8 @@ export class LoggedStorage implements Storage {
   /** Set while logged data is waiting for a checkpoint. */
   #timer: Timer | undefined;
   #isDue = false;
+  /** The next commit goes directly to LMDB, which stores the new format with it. */
+  #isFormatDue = false;
   #log: WriteLog | undefined;
   /** LMDB contains this frame and all earlier ones. */
   #has = 0;
@@ -240,6 +242,7 @@ export class LoggedStorage implements Storage {
   put(key: Key, value: Uint8Array): void {
     this.#refuse();
     checkKey(key);
+    if (this.#tree.raisesFormat?.(key) === true) this.#isFormatDue = true;
     this.#note(key);
     this.#open.put(key, value);
     this.#openBytes += key.length + value.length;
@@ -282,7 +285,7 @@ export class LoggedStorage implements Storage {
   #writeNext(): void {
     const group = this.#queued;
     if (group === undefined || this.#writing !== undefined) return;
-    const isLarge = this.#isLarge(group);
+    const isLarge = this.#isFormatDue || this.#isLarge(group);
     // Everything logged earlier must reach LMDB first.
     if (isLarge && !this.#isInTree) return void this.#turn();
     if (!isLarge && !this.#hasRoomFor(group) && !this.#turn()) return;
@@ -319,7 +322,10 @@ export class LoggedStorage implements Storage {
   #write(group: Group): Promise<void> | undefined {
     const { entries, bytes } = group;
     this.#tree.refuseFull(TREE_RATIO * (this.#loggedBytes + bytes));
-    if (this.#isLarge(group)) return this.#tree.write(entries.lent());
+    if (this.#isFormatDue || this.#isLarge(group)) {
+      this.#isFormatDue = false;
+      return this.#tree.write(entries.lent());
+    }
     if (this.#log !== undefined) return this.#log.append(entries.pack());
     const isFew = this.#commitCount++ < this.#pace.directCommits && entries.size <= DIRECT_ENTRIES_MAX;
     return isFew ? this.#tree.write(entries.lent()) : this.#begin(entries);

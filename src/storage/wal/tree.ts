@@ -15,6 +15,11 @@ export interface Tree extends Pick<OrderedStore, 'get' | 'range'> {
    * errors as a commit. The values must not change until the promise settles.
    */
   write(entries: Iterable<Entry>, note?: LogNote | null): Promise<void>;
+  /**
+   * Announces a key that is about to be written. Returns true if it needs a newer format than the stored one. The next
+   * `write` stores that format, and the key must not be logged before then.
+   */
+  raisesFormat?(key: string): boolean;
   /** Throws `StorageFull` if this many more bytes do not fit. */
   refuseFull(bytes: number): void;
   /** Returns an immutable view of what is on disk. */

@@ -1,0 +1,95 @@
+/** A store keeps the format that older releases read until it splits a counter. */
+import 'fake-indexeddb/auto';
+import { join } from 'node:path';
+import { expect, test } from 'vitest';
+import { actorFrom } from '../../crdts/dot.ts';
+import { Engine } from '../../crdts/engine.ts';
+import { MemoryStore } from '../../crdts/memory.ts';
+import { keyPrefix, typed } from '../../crdts/path.ts';
+import { addToCounter, counterValue, resetCounter } from '../../crdts/types/counter.ts';
+import { Mirror } from '../../src/browser/mirror.ts';
+import { openIndexedDb } from '../../src/storage/indexeddb/indexeddb.ts';
+import { RollingLog } from '../../src/storage/indexeddb/rolling-log.ts';
+import { CorruptStorage } from '../../src/storage/integrity/corrupt-storage.ts';
+import { finishLmdb, openLmdb } from '../../src/storage/lmdb/lmdb.ts';
+import { afterEachTidy, temporaryDir } from '../support/stores.ts';
+
+afterEachTidy();
+
+const [PLAIN, SPLIT] = ['r\0\0plain', 'n\0\0split'];
+
+/** Reads the format from the data file, as a release that finds the store after a crash would. */
+async function formatOf(dir: string): Promise<string> {
+  const file = new CorruptStorage(dir, join(dir, 'data.mdb'), 'records');
+  await file.close();
+  return Buffer.from(file.beside.get('format') ?? []).toString('latin1');
+}
+
+test('a directory has format 4 from the commit that splits a counter', async () => {
+  const dir = temporaryDir();
+  for (const [key, format] of [
+    [PLAIN, 'hearsay 3'],
+    [SPLIT, 'hearsay 4'],
+    [PLAIN, 'hearsay 4'],
+  ] as const) {
+    const storage = await openLmdb({ dir });
+    // The first commits go to LMDB, and later ones to the write-ahead log.
+    for (const each of [...Array<string>(20).fill(PLAIN), key]) {
+      storage.put(each, Uint8Array.of(1));
+      await storage.commit();
+    }
+    expect(await formatOf(dir)).toBe(format);
+    await storage.close();
+  }
+});
+
+test.each([
+  [PLAIN, 'hearsay 3'],
+  [SPLIT, 'hearsay 4'],
+])('a restored directory with the key %j has the format %s once it is finished', async (key, format) => {
+  const dir = temporaryDir();
+  const storage = await openLmdb({ dir, isUnfinished: true });
+  storage.put(key, Uint8Array.of(1));
+  await storage.commit();
+  await storage.close();
+  expect(await formatOf(dir)).toBe('hearsay unfinished');
+  await finishLmdb(dir);
+  expect(await formatOf(dir)).toBe(format);
+});
+
+test('the frames of a browser store have version 2 from the commit that splits a counter', () => {
+  const [store, copy, reader] = [new MemoryStore(), new MemoryStore(), new RollingLog()];
+  const log = new RollingLog();
+  const versions = [PLAIN, SPLIT, PLAIN].map((key) => {
+    store.put(key, Uint8Array.of(1));
+    const { number, bytes } = log.append(new Map([[key, undefined]]), store);
+    reader.load(number, bytes, copy);
+    return bytes[0];
+  });
+  expect(versions).toEqual([1, 2, 2]);
+  expect(copy.get(SPLIT)).toEqual(Uint8Array.of(1));
+});
+
+test('a follower tab sees each change to a split counter', async () => {
+  const path = typed(keyPrefix('visits'), 'counter');
+  const storage = await openIndexedDb({ name: 'split' });
+  const engine = new Engine(storage);
+  const changes: unknown[] = [];
+  const mirror = new Mirror({ name: 'split' }, (paths) => changes.push(paths));
+  for (let i = 0; i < 40; i++) {
+    engine.begin(actorFrom(new Uint8Array(8).fill(i)));
+    engine.apply(addToCounter(path, 1), 1);
+  }
+  const values: bigint[] = [];
+  for (const edit of [addToCounter(path, 2), addToCounter(path, 0), resetCounter(path), addToCounter(path, -3)]) {
+    engine.apply(edit, 1);
+    engine.closeBatch();
+    await storage.commit();
+    await mirror.catchUp();
+    values.push(counterValue(mirror.entries(path)));
+  }
+  expect(values).toEqual([42n, 42n, 0n, -3n]);
+  expect(changes).toEqual(values.map(() => [path]));
+  mirror.close();
+  await storage.close();
+});
