@@ -16,6 +16,8 @@
  */
 import { hex } from '../protocol/terms.ts';
 import { randomBytes } from 'node:crypto';
+import { packBases } from '../replica/base-maker.ts';
+import { ClockBases } from '../sync/clock-bases.ts';
 import { Clock } from '../../crdts/clock.ts';
 import type { Actor } from '../../crdts/dot.ts';
 import { Engine, PATHS_END } from '../../crdts/engine.ts';
@@ -123,6 +125,7 @@ function headerOf(store: OrderedStore, engine: Engine, since: BackupSince | null
   }
   const [entry] = engine.read(pathOfNode(saved.node)).entries;
   const removals = new RemovalNotes(engine);
+  const bases = packBases(new ClockBases(engine).recent(() => true));
   return {
     type: 'header',
     header: {
@@ -133,6 +136,7 @@ function headerOf(store: OrderedStore, engine: Engine, since: BackupSince | null
       clock: engine.clock,
       floors: engine.watermarks,
       since: since?.id ?? null,
+      ...(bases && { bases: Buffer.from(bases).toString('base64url') }),
       ...(hasMoved && { holding }),
       ...(removals.size > 0 && {
         removals: removals.all.map((note) => Buffer.from(encodeNote(note)).toString('base64url')),

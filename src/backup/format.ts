@@ -40,6 +40,8 @@ export interface BackupHeader {
   readonly floors: Clock;
   /** The id of the backup that this one continues, or null for a full backup. */
   readonly since: string | null;
+  /** The latest bases of the clock (src/sync/clock-bases.ts), in base64url. Absent if there are none. */
+  readonly bases?: string | undefined;
   /** The stored notes of removals in progress, in base64url, oldest first. Absent if there are none. */
   readonly removals?: readonly string[] | undefined;
   /**
@@ -227,6 +229,7 @@ const isHeader = ({
   since,
   removals,
   holding,
+  bases,
 }: BackupHeader): boolean =>
   [id, node].every(isId) &&
   [cluster, since].every((each) => each === null || isId(each)) &&
@@ -234,6 +237,7 @@ const isHeader = ({
   (role === 'member' || role === 'leaf') &&
   (interests === null || isTexts(interests)) &&
   [removals, holding].every((each) => each === undefined || isTexts(each)) &&
+  (bases === undefined || typeof bases === 'string') &&
   Number.isFinite(createdMs);
 
 /** A peer may omit a payload that the receiver already has, but a backup may not. */

@@ -19,6 +19,8 @@ import { randomBytes } from 'node:crypto';
 import { createReadStream } from 'node:fs';
 import { mkdir, open, readdir, rename, rm, rmdir, stat } from 'node:fs/promises';
 import { basename, dirname, join, resolve } from 'node:path';
+import { Clock } from '../../crdts/clock.ts';
+import { ClockBases } from '../sync/clock-bases.ts';
 import { Engine } from '../../crdts/engine.ts';
 import { HearsayError } from '../../crdts/error.ts';
 import type { Path } from '../../crdts/path.ts';
@@ -308,6 +310,9 @@ export class Building {
     this.#engine.complete(header.clock);
     this.#engine.raiseWatermarks(header.floors);
     this.#engine.closeBatch();
+    const bases = new ClockBases(this.#engine);
+    bases.adopt(Buffer.from(header.bases ?? '', 'base64url'), new Clock());
+    bases.save();
     const removals = new RemovalNotes(this.#engine);
     for (const note of header.removals ?? []) removals.add(decodeNote(Buffer.from(note, 'base64url')));
     // ⚑ backup-true: store the original fingerprint, not one computed from these records. If an incremental backup

@@ -5,6 +5,7 @@
  *
  * Invariant: the mirror shows the complete state of the store after some durable commit.
  */
+import type { Clock } from '../../crdts/clock.ts';
 import { decodeRow, Engine } from '../../crdts/engine.ts';
 import { Lists } from '../../crdts/list-counts.ts';
 import { MemoryStore } from '../../crdts/memory.ts';
@@ -16,6 +17,7 @@ import { MemorySnapshot } from '../storage/memory.ts';
 import { type Birth, Database, type DatabaseOptions, isCleared } from '../storage/indexeddb/indexeddb-frames.ts';
 import { type Frame, type Marks, RollingLog } from '../storage/indexeddb/rolling-log.ts';
 import { RemovalNotes } from '../replica/removal-notes.ts';
+import { ClockBases } from '../sync/clock-bases.ts';
 import type { Watched } from '../store/watches.ts';
 import { savedIdentity } from '../cluster/identity.ts';
 import { pathsOf } from '../replica/holding.ts';
@@ -30,6 +32,7 @@ export class Mirror {
   #memory = new NotingStore(this.lists);
   #log = new RollingLog();
   #engine: Engine | undefined;
+  #bases: ClockBases | undefined;
   #notes: RemovalNotes | undefined;
   #reading: Promise<void> | undefined;
   #isBehind = false;
@@ -57,6 +60,19 @@ export class Mirror {
   /** For reading only. A new engine is created after each change. */
   get engine(): Engine {
     return (this.#engine ??= new Engine(this.#memory));
+  }
+
+  /** See `FeedPositions`. */
+  position(): Clock {
+    return this.#clockBases.position();
+  }
+
+  missing(position: Clock): Clock {
+    return this.#clockBases.missing(position);
+  }
+
+  get #clockBases(): ClockBases {
+    return (this.#bases ??= new ClockBases(this.engine));
   }
 
   get #removals(): RemovalNotes {
@@ -134,6 +150,7 @@ export class Mirror {
 
   #tell(): void {
     this.#engine = undefined;
+    this.#bases = undefined;
     this.#notes = undefined;
     const { changed, hasNoted } = this.#memory;
     this.#memory.changed = new Set();

@@ -328,7 +328,7 @@ export class TabCoordinator {
       following.changed();
       watches.batchClosed(paths);
     });
-    const watches = new Watches({ atBatchClose: (callback) => callback(DURABLE) }, watchedIn(mirror));
+    const watches = new Watches({ atBatchClose: (callback) => callback(DURABLE) }, watchedIn(mirror), mirror);
     // Use this status until the next leader reports one.
     if (before !== null) this.#status = before.store.status();
     this.#here = null;

@@ -5,7 +5,7 @@
  *     event: change
  *     data: {"key":"greeting","type":"register","isPresent":true,"value":"hello"}
  *
- * *Ids.* A reader resumes a stream by sending the last id that it received. Ids can be kilobytes long, so an event
+ * *Ids.* A reader resumes a stream by sending the last id that it received. Ids can be a kilobyte long, so an event
  * omits its id if another event follows immediately. A reader that resumes may therefore receive a few events again.
  *
  * *Backpressure.* The next event is requested only after the previous one is written, so any backlog stays in the

@@ -23,6 +23,7 @@ import type { Value } from '../../crdts/value.ts';
 import { OPERATIONS } from '../cluster/grants.ts';
 import { MADE, REVOKED } from '../cluster/tokens.ts';
 import { NODES, REMOVALS } from '../cluster/node-record.ts';
+import { MARKERS } from '../sync/clock-bases.ts';
 import type { RecordPlace } from './reports.ts';
 
 /** Throws `RecordDamaged`. */
@@ -57,12 +58,13 @@ const ABOUT: readonly (readonly [prefix: Path, what: string])[] = [
   [OPERATIONS, 'operation'],
   [REVOKED, 'revoked token'],
   [MADE, 'token'],
+  [MARKERS, 'clock marker'],
 ];
 
 function aboutOf(path: Path): string {
   const [prefix, what] = ABOUT.find(([start]) => path.startsWith(start)) ?? [SYSTEM, 'record'];
   // Replace unprintable characters, because the path may come from a peer.
-  return `${what} ${path.slice(prefix.length).replace(/[^\x21-\x7e]/g, '?')}`;
+  return `${what} ${path.slice(prefix.length).replace(/[^\x21-\x7e]/g, '?')}`.trimEnd();
 }
 
 /** Returns the path prefix of everything under a key or a nested field. Throws `PathTooLong`, `InvalidValue`. */

@@ -15,6 +15,7 @@ import type { Spans } from '../telemetry/spans.ts';
 import { logFieldsOf } from '../telemetry/trace-context.ts';
 import type { Now, Outcome, PathRange, RequestId } from '../protocol/terms.ts';
 import { type Level, requiredCount } from '../quorum/levels.ts';
+import type { SessionToken } from '../quorum/session.ts';
 import type { ReplicaCore } from '../replica/contract.ts';
 import { QUORUM_TIMEOUT_MS } from './limits.ts';
 import type { Logger } from './logger.ts';
@@ -126,12 +127,12 @@ export class Quorum {
 
   // ---------------------------------------------------------------- waiting for events
 
-  /** Resolves once this replica durably has all of `clock` and everything that all members have. Throws `Timeout`. */
+  /** Resolves once this replica durably has everything that the token stands for. Throws `Timeout`. */
   async catchUp(
-    clock: Clock,
+    { clock, isWhole }: SessionToken,
     { timeoutMs = QUORUM_TIMEOUT_MS, signal, scope }: WaitOptions & { readonly scope?: Scope | undefined },
   ): Promise<void> {
-    if (await this.#hasCaughtUp('session', clock, false, { timeoutMs, signal })) return;
+    if (await this.#hasCaughtUp('session', clock, isWhole, { timeoutMs, signal })) return;
     this.#parts.logger.info({ ...logFieldsOf(scope ?? {}), timeoutMs }, 'session catch-up timed out');
     const text = `This node did not catch up with the session in ${timeoutMs} ms. Retry, or use another node.`;
     throw new HearsayError('Timeout', text, { timeoutMs });

@@ -118,7 +118,7 @@ function itemsOf(m: Message): unknown[] {
     case 'alive':
       return [m.shard, m.scope, m.held, m.gone, m.clockHash];
     case 'complete':
-      return [m.shard, m.floors];
+      return [m.shard, m.floors, m.bases];
     case 'ack':
       return [m.shard, m.upTo, m.told, m.refused];
     case 'arrived':
@@ -324,7 +324,7 @@ function read(type: Message['type'], items: Items): Message {
         ...(!items.isOver && { clockHash: items.bytes(8) }),
       };
     case 'complete':
-      return { type, shard: items.count(), floors: items.bytes() };
+      return { type, shard: items.count(), floors: items.bytes(), ...(!items.isOver && { bases: items.bytes() }) };
     case 'ack':
       return { type, shard: items.count(), upTo: items.count(), told: items.bytes(), refused: items.flag() };
     case 'arrived':

@@ -175,6 +175,8 @@ export interface Complete {
   readonly type: 'complete';
   readonly shard: number;
   readonly floors: Uint8Array;
+  /** From a member: the bases whose markers the round delivers (src/sync/clock-bases.ts). */
+  readonly bases?: Uint8Array;
 }
 
 /** All messages up to number `upTo` are durable on the sender. This implicitly acknowledges their dots and targets. */

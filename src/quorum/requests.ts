@@ -8,7 +8,7 @@
  *             also repairs this replica
  *     clock   a session wait; succeeds when the local durable clock contains the session's clock
  *
- * A session's clock omits the dots that all members have (session.ts), so a session wait also needs those to be here. A
+ * A partial session token omits the dots that all members have (session.ts), so its wait also needs those to be here. A
  * replica that may lack them (a leaf, or a new or restarted member) therefore reads all keys from one member as well.
  *
  * This replica counts as one copy if it is a member. But for a read of several copies, it does not count until it has
@@ -172,8 +172,11 @@ export class Requests {
    * members have. Throws `Overloaded`.
    */
   clock(clock: Clock, isWhole: boolean, deadlineMs: number, now: Now, durable: number): RequestId {
-    // ⚑ one-of-all: a session's clock omits the dots that all members had.
+    // ⚑ one-of-all: a partial token omits the dots that all members had.
     if (!isWhole && !this.#core.isOneOfAll()) return this.read(ALL_KEYS, 'one', deadlineMs, now, durable, clock);
+    // The read tells a member that this leaf is waiting for its clock to advance.
+    if (this.#core.role === 'leaf' && !this.#core.engine.clock.contains(clock) && !this.#core.isOneOfAll())
+      return this.read(ALL_KEYS, 'one', deadlineMs, now, durable, clock);
     const pending: PendingClock = { ...this.#begin('one', deadlineMs), clock, batch: null };
     this.#clocks.set(pending.id, pending);
     this.#settleClock(pending, durable);

@@ -6,9 +6,16 @@
  * older data than before (read-your-writes and monotonic reads). Its writes also keep their order (monotonic writes),
  * because a new write on that replica has seen the client's earlier one, and so replaces it.
  *
- * A token omits the dots that every member has, and lists only those still being replicated. It therefore stays small
- * unless a member is offline. A token larger than `SESSION_BYTES_MAX` is rejected with `SessionTooLarge`, never
- * truncated.
+ * A *whole* token stands for everything that the session has seen, so any node can check it alone. It is small because
+ * one marker dot stands for most of the clock (sync/clock-bases.ts).
+ *
+ * A *partial* token omits the dots that every member has, so the node that checks it must know that it has those. Older
+ * builds issue such tokens, and so does a leaf with a large clock whose members run an older build.
+ *
+ * Both kinds have one format. A whole token is flagged by a redundant zero byte in the varint that counts its actors. An
+ * older build ignores that byte and applies the stricter rule for partial tokens.
+ *
+ * A token larger than `SESSION_BYTES_MAX` is rejected with `SessionTooLarge`, never truncated.
  *
  * Source: Terry et al., *Session guarantees for weakly consistent replicated data* (1994).
  */
@@ -28,10 +35,12 @@ export interface SessionToken {
   /** 32 hexadecimal digits. */
   readonly cluster: string;
   readonly clock: Clock;
+  readonly isWhole: boolean;
 }
 
 const VERSION = 1;
 const CLUSTER_BYTES = 16;
+const COUNT_AT = 1 + CLUSTER_BYTES;
 
 /**
  * Returns the dots of `seen` that at least one of `others` is not known to have. An undefined clock counts as empty.
@@ -47,21 +56,36 @@ export function notEverywhere(seen: Clock, mine: Clock, others: readonly (PeerCl
   return rest;
 }
 
-/** Encodes a token. `cluster` is 32 hexadecimal digits. Throws `SessionTooLarge`. */
-export function encodeSession(clock: Clock, cluster: string): Uint8Array {
+/** Returns null if the token would be too large. `cluster` is 32 hexadecimal digits. */
+export function encodeWholeSession(clock: Clock, cluster: string): Uint8Array | null {
+  const plain = write(clock, cluster);
+  if (plain.length >= SESSION_BYTES_MAX) return null;
+  const end = endOfCount(plain);
+  return Uint8Array.of(...plain.subarray(0, end), (plain[end] as number) | 0x80, 0, ...plain.subarray(end + 1));
+}
+
+/** Returns the offset of the last byte of the actor count. */
+const endOfCount = (bytes: Uint8Array): number => bytes.findIndex((byte, at) => at >= COUNT_AT && byte < 0x80);
+
+function write(clock: Clock, cluster: string): Uint8Array {
   const writer = new Writer();
   writer.byte(VERSION);
   writer.bytes(unhex(cluster));
   clock.write(writer);
-  const bytes = writer.finish();
+  return writer.finish();
+}
+
+/** Encodes a partial token. Throws `SessionTooLarge`. */
+export function encodeSession(clock: Clock, cluster: string): Uint8Array {
+  const bytes = write(clock, cluster);
   if (bytes.length <= SESSION_BYTES_MAX) return bytes;
   const text =
-    `The session token needs ${bytes.length} bytes, but the limit is ${SESSION_BYTES_MAX}. An offline member has missed ` +
-    'many writes. Use a quorum read instead, or remove that member.';
+    `The session token needs ${bytes.length} bytes, but the limit is ${SESSION_BYTES_MAX}. This node is not in sync. ` +
+    'Retry when it is, or use a quorum read.';
   throw new HearsayError('SessionTooLarge', text, { bytes: bytes.length, limit: SESSION_BYTES_MAX });
 }
 
-/** Throws `InvalidSession` if `bytes` is not the output of `encodeSession`. */
+/** Throws `InvalidSession` if `bytes` is not a token. */
 export function decodeSession(bytes: Uint8Array): SessionToken {
   try {
     if (bytes.length > SESSION_BYTES_MAX) throw invalid('it is too long');
@@ -70,7 +94,8 @@ export function decodeSession(bytes: Uint8Array): SessionToken {
     if (version !== VERSION) throw invalid(`it has version ${version}, but this node supports version ${VERSION}`);
     const token = { cluster: hex(reader.bytes(CLUSTER_BYTES)), clock: Clock.read(reader) };
     if (!reader.done) throw invalid('it has trailing bytes');
-    return token;
+    const end = endOfCount(bytes);
+    return { ...token, isWhole: end > COUNT_AT && bytes[end] === 0 };
   } catch (error) {
     throw error instanceof HearsayError && error.code === 'InvalidSession'
       ? error

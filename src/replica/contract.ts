@@ -41,6 +41,7 @@ import type { MemberEntry } from '../cluster/membership.ts';
 import type { Prefixes } from '../cluster/prefixes.ts';
 import type { IdentityOptions } from '../cluster/identity.ts';
 import type { JournalBounds } from '../inspect/journal.ts';
+import type { FeedPositions } from './feed.ts';
 import type { Subject } from '../inspect/subject.ts';
 import type { Level } from '../quorum/levels.ts';
 import type { Clock } from '../../crdts/clock.ts';
@@ -71,6 +72,8 @@ export interface ReplicaOptions extends IdentityOptions {
   readonly isEphemeral?: boolean | undefined;
   /** Records per slice when a large container is removed. Default 128, which takes about 10 ms. */
   readonly removalRecords?: number | undefined;
+  /** Intervals that a member's clock may gain before it creates a base (base-maker.ts). For tests. Default: 12. */
+  readonly baseIntervals?: number | undefined;
   /** Validated failure detector settings: the heartbeat interval and the suspect and down thresholds. Default: LAN. */
   readonly detector?: DetectorOptions | undefined;
 }
@@ -137,6 +140,8 @@ export interface ReplicaMeasures {
 }
 
 export interface ReplicaCore {
+  /** Converts between this replica's clock and feed positions. */
+  readonly bases: FeedPositions;
   readonly node: string;
   /** 32 hexadecimal digits. Null until this node belongs to a cluster. */
   readonly cluster: string | null;
@@ -221,7 +226,11 @@ export interface ReplicaCore {
   readonly isOneOfAll: boolean;
   /** Whether this node knows no other node in its cluster, and so may still join another cluster. */
   readonly isLone: boolean;
-  /** For sessions: the clock and causal contexts of this replica, minus what every member is known to have. */
+  /** Creates a base for a large clock at once, instead of with the next batch or sweep. */
+  nameClock(now: Now): void;
+  /** For sessions: a small clock. A replica that contains it has the clock and causal contexts of this one. */
+  sessionClock(): Clock;
+  /** For partial session tokens: the clock and causal contexts, minus what every member is known to have. */
   seenHere(): Clock;
   /** Creates a sync point. It is reached when the peers have what was here, and this replica has what they had. */
   markSync(): { isReached(): boolean };

@@ -2,7 +2,8 @@
  * A change feed reports which paths in a range have changed since a given position, with the latest state of each. Its
  * memory is bounded however slow the reader is.
  *
- * A *position* is a clock: the events that the reader has been told about so far. The feed is in one of three phases:
+ * A *position* is a clock: the events that the reader has been told about so far. A large clock is abbreviated
+ * (sync/clock-bases.ts). The feed is in one of three phases:
  *
  * - *Live*: it keeps a list of changed paths, and reports them.
  * - *Walking*: it catches up from a position, much like syncing with a peer. It looks up the dots of *clock minus
@@ -39,6 +40,7 @@ import type { HeldDot } from '../../crdts/engine.ts';
 import { HearsayError } from '../../crdts/error.ts';
 import type { Path } from '../../crdts/path.ts';
 import type { Entry, Row } from '../../crdts/record.ts';
+import { POSITION_INTERVALS_MAX } from '../sync/clock-bases.ts';
 
 /** What a feed reads from: the engine. */
 export interface FeedSource {
@@ -50,6 +52,17 @@ export interface FeedSource {
   rows(start: Path, end: Path): Iterable<readonly [Path, Row]>;
   walk(remaining: Clock, limit: number): HeldDot[];
 }
+
+/** Converts between the source's clock and positions. See `ClockBases`. */
+export interface FeedPositions {
+  position(): Clock;
+  missing(position: Clock): Clock;
+}
+
+const wholeClocks = (source: FeedSource): FeedPositions => ({
+  position: () => source.clock.clone(),
+  missing: (position) => source.clock.minus(position),
+});
 
 export interface FeedOptions {
   /** The range of paths to report: `start` <= path < `end`. */
@@ -85,6 +98,8 @@ type Phase =
   | {
       readonly type: 'walking';
       readonly target: Clock;
+      /** The position at which the walk began. */
+      readonly from: Clock;
       readonly missing: Clock;
       readonly remaining: Clock;
       /** Paths that the walk has found and not yet reported. */
@@ -92,13 +107,11 @@ type Phase =
     }
   | { readonly type: 'listing'; readonly target: Clock; cursor: Path; hasBegun: boolean };
 
-/** After this many batches without a change in the range, the position advances so that later walks can skip them. */
-const QUIET_BATCHES = 256;
-
 const LIVE: Phase = { type: 'live' };
 
 export class Feed {
   readonly #source: FeedSource;
+  readonly #positions: FeedPositions;
   readonly #start: Path;
   readonly #end: Path;
   readonly #bufferMax: number;
@@ -107,16 +120,16 @@ export class Feed {
   #hasOverflowed = false;
   #phase: Phase = LIVE;
   #position: Clock;
-  #quietCount = 0;
-  /** The clock at the last resume, if causal context existed then and has not all been pruned. */
+  /** The position of the clock at the last resume, if causal context existed then and has not all been pruned. */
   #unsettled: Clock | null = null;
 
-  constructor(source: FeedSource, { start, end, since, bufferMax }: FeedOptions) {
+  constructor(source: FeedSource, { start, end, since, bufferMax }: FeedOptions, positions = wholeClocks(source)) {
     this.#source = source;
+    this.#positions = positions;
     this.#start = start;
     this.#end = end;
     this.#bufferMax = bufferMax;
-    this.#position = typeof since === 'string' ? (since === 'now' ? source.clock.clone() : new Clock()) : since;
+    this.#position = typeof since === 'string' ? (since === 'now' ? positions.position() : new Clock()) : since;
     if (since === 'start') this.#list();
     else if (since !== 'now') this.#resume();
   }
@@ -126,7 +139,10 @@ export class Feed {
     return this.#position;
   }
 
-  /** Reports changed paths, in order. Call it for every batch, while the clock contains that batch and no later one. */
+  /**
+   * Reports changed paths, in order. Call it for every batch that changes the range, while the clock contains that batch
+   * and no later one. A call for any other batch advances the position, so that later walks can skip it.
+   */
   changed(paths: readonly Path[]): void {
     const hadMore = this.hasMore;
     for (const path of paths) {
@@ -136,15 +152,18 @@ export class Feed {
       this.#changed.add(path);
       if (this.#changed.size > this.#bufferMax) this.missed();
     }
-    if (hadMore || this.hasMore || ++this.#quietCount < QUIET_BATCHES) return;
-    this.#quietCount = 0;
-    this.#position = this.#source.clock.clone();
+    if (!hadMore && !this.hasMore) this.#position = this.#positions.position();
   }
 
   /** Signals that some changes were not passed to `changed`. The next read finds them in the dot index. */
   missed(): void {
     this.#hasOverflowed = true;
     this.#changed.clear();
+  }
+
+  /** Whether the feed has more to do once the source has no causal context, even if no path changes. */
+  get isUnsettled(): boolean {
+    return this.#unsettled !== null;
   }
 
   /** Whether `read` has something to do. */
@@ -177,7 +196,7 @@ export class Feed {
 
   #settle(): void {
     if (this.#unsettled === null || this.#source.hasCausalContext) return;
-    const learned = this.#source.clock.minus(this.#unsettled);
+    const learned = this.#positions.missing(this.#unsettled);
     this.#unsettled = null;
     if (this.#isBelowWatermark(learned)) this.#list();
   }
@@ -200,20 +219,21 @@ export class Feed {
 
   /** Resumes from the current position. */
   #resume(): void {
-    const { clock, hasCausalContext } = this.#source;
-    const missing = clock.minus(this.#position);
+    const from = this.#position;
+    const missing = this.#positions.missing(from);
     if (this.#isBelowWatermark(missing)) return this.#list();
     this.#forget();
-    this.#unsettled = hasCausalContext ? clock.clone() : null;
+    const target = this.#positions.position();
+    this.#unsettled = this.#source.hasCausalContext ? target : null;
     this.#phase = missing.isEmpty
       ? LIVE
-      : { type: 'walking', target: clock.clone(), missing, remaining: missing.clone(), met: [] };
+      : { type: 'walking', target, from, missing, remaining: missing.clone(), met: [] };
   }
 
   #list(): void {
     this.#forget();
     this.#unsettled = null;
-    this.#phase = { type: 'listing', target: this.#source.clock.clone(), cursor: this.#start, hasBegun: false };
+    this.#phase = { type: 'listing', target: this.#positions.position(), cursor: this.#start, hasBegun: false };
   }
 
   #readChanged(limit: number, bytesMax: number): FeedPage | null {
@@ -227,7 +247,7 @@ export class Feed {
       bytes += bytesOf(item);
       items.push(item);
     }
-    return this.#page(items, this.#changed.size === 0 ? this.#source.clock.clone() : this.#position);
+    return this.#page(items, this.#changed.size === 0 ? this.#positions.position() : this.#position);
   }
 
   #readWalk(phase: Phase & { type: 'walking' }, limit: number, bytesMax: number): FeedPage | null {
@@ -255,8 +275,16 @@ export class Feed {
     phase.met = phase.met.slice(items.length);
     // The walk is ahead of the reported items, so the position stays until they catch up.
     if (phase.met.length > 0) return this.#page(items, this.#position);
-    const told = isForgetful ? this.#position : target.minus(remaining);
-    return this.#page(items, remaining.isEmpty ? this.#goLive(told) : told);
+    if (remaining.isEmpty) return this.#page(items, this.#goLive(isForgetful ? this.#position : target));
+    return this.#page(items, isForgetful ? this.#position : this.#progress(phase));
+  }
+
+  /** Returns the position after the dots walked so far, or the current one if that would be too large. */
+  #progress({ from, missing, remaining }: Phase & { type: 'walking' }): Clock {
+    if (missing.actorCount - remaining.actorCount > POSITION_INTERVALS_MAX) return this.#position;
+    const told = missing.minus(remaining);
+    told.addAll(from);
+    return told.intervalCount > POSITION_INTERVALS_MAX ? this.#position : told;
   }
 
   #readListing(phase: Phase & { type: 'listing' }, limit: number, bytesMax: number): FeedPage {
@@ -284,7 +312,7 @@ export class Feed {
    */
   #goLive(told: Clock): Clock {
     this.#phase = LIVE;
-    return this.#changed.size === 0 && !this.#hasOverflowed ? this.#source.clock.clone() : told;
+    return this.#changed.size === 0 && !this.#hasOverflowed ? this.#positions.position() : told;
   }
 
   #state(path: Path): StateItem {

@@ -15,6 +15,7 @@ import { LeafTrust } from '../sync/leaf-trust.ts';
 import { PathOrder } from '../sync/path-order.ts';
 import { SecondHop } from '../sync/second-hop.ts';
 import { assign } from '../sync/shared-delivery.ts';
+import { BaseMaker, basesOfRound } from './base-maker.ts';
 import { ExpiryTurns } from './expiry-turns.ts';
 import { WriterIds } from './writer-ids.ts';
 import { WallClock } from './wall-clock.ts';
@@ -22,6 +23,8 @@ import { WallClock } from './wall-clock.ts';
 export const memberParts = {
   Answers,
   assign,
+  BaseMaker,
+  basesOfRound,
   ExpiryTurns,
   FailureDetector,
   LeafRights,

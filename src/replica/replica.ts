@@ -31,6 +31,7 @@ import { Identity } from '../cluster/identity.ts';
 import type { MemberEntry } from '../cluster/membership.ts';
 import type { Prefixes } from '../cluster/prefixes.ts';
 import type { ListedToken, TokenEntry } from '../cluster/tokens.ts';
+import { ClockBases } from '../sync/clock-bases.ts';
 import type { Core } from '../sync/core.ts';
 import { ReplicationBacklog } from '../sync/replication-backlog.ts';
 import { Forwarding } from '../sync/forwarding.ts';
@@ -47,6 +48,7 @@ import type { Level } from '../quorum/levels.ts';
 import { Requests } from '../quorum/requests.ts';
 import { Journal } from '../inspect/journal.ts';
 import type { Subject } from '../inspect/subject.ts';
+import type { BaseMaker } from './base-maker.ts';
 import { Batches, WatchedStore } from './batches.ts';
 import { Comparing } from './comparing.ts';
 import { Contents, RECOVERING } from './contents.ts';
@@ -66,7 +68,7 @@ import { Reach } from './reach.ts';
 import { Removals } from './removals.ts';
 import { Roster, TABLE_REQUEST } from './roster.ts';
 import type { WriterIds } from './writer-ids.ts';
-import { holdersOf, seenHere } from './seen.ts';
+import { holdersOf, seenHere, sessionClock } from './seen.ts';
 import { Status } from './status.ts';
 import { Liveness } from './liveness.ts';
 import type { WallClock } from './wall-clock.ts';
@@ -85,12 +87,15 @@ const PACE: Pace = {
 const CROWD_LINKS = 16;
 
 export class Replica implements ReplicaCore {
+  readonly bases: ClockBases;
   readonly engine: Engine;
   readonly identity: Identity;
   readonly removals: Removals;
   /** Null in a web page. */
   readonly wallClock: WallClock | null;
   readonly #core: Core;
+  /** Null on a leaf. */
+  readonly #baseMaker: BaseMaker | null = null;
   readonly #batches = new Batches();
   readonly #cluster: ClusterState;
   readonly #comparing: Comparing;
@@ -142,11 +147,13 @@ export class Replica implements ReplicaCore {
       watermarkRaised: (actor, n) => this.#onWatermarkRaised(actor, n),
       corrupt: (path) => this.#contents.guard.corrupt(path),
     });
+    this.bases = new ClockBases(this.engine);
     this.identity = new Identity(this.engine, { ...options, granted: prefixesOf(options.grant) });
     this.#journal = new Journal(store, this.engine.shard, options.journal ?? null, options.now.wallMs);
     const { memberParts, isEphemeral = false } = options;
     const secondHop = options.role === 'leaf' ? null : memberParts && new memberParts.SecondHop(this.identity);
     this.#core = {
+      bases: this.bases,
       engine: this.engine,
       identity: this.identity,
       forwarding: new Forwarding(this.identity, secondHop),
@@ -166,6 +173,7 @@ export class Replica implements ReplicaCore {
       assign: (link, dotCount) =>
         options.role === 'leaf' ? null : (memberParts?.assign(this.#core, link, dotCount) ?? null),
       packGone: (seen, held) => (options.role === 'leaf' ? null : (memberParts?.packGone(seen, held) ?? null)),
+      packBases: (link, target) => memberParts?.basesOfRound(this.#core, link, target),
       count: (name) => this.#counts.count(name),
       log: (level, message, fields = {}) => this.#effects.push({ type: 'log', level, message, fields }),
     };
@@ -287,6 +295,12 @@ export class Replica implements ReplicaCore {
       write: (edits) => this.write(edits, this.#now),
     });
     if (options.interests !== undefined) this.#holding.hold(options.interests);
+    if (options.role === 'member' && memberParts !== null)
+      this.#baseMaker = new memberParts.BaseMaker(
+        this.#core,
+        (edit) => this.#writing.applyWhole([edit]),
+        options.baseIntervals,
+      );
   }
 
   get node(): string {
@@ -365,8 +379,10 @@ export class Replica implements ReplicaCore {
 
   closeBatch(now: Now): number {
     this.#enter(now);
+    this.#baseMaker?.advance(now);
     this.#advance(now);
     this.engine.closeBatch();
+    this.bases.save();
     this.#contents.save();
     this.identity.nodes().save();
     return this.#batches.closeBatch();
@@ -419,6 +435,7 @@ export class Replica implements ReplicaCore {
   #onChanged(path: Path, before: Row, after: Row): void {
     if (before.entries === after.entries) return;
     this.#contents.changed(path, before, after);
+    this.#baseMaker?.changed(path);
     const isSystem = path[0] === SYSTEM;
     // Eviction is not a change. Neither is a peer's removal of a record that is waiting for eviction.
     if (this.#holding.isEvicting || !(isSystem || this.#reach.holds(path))) return;
@@ -438,6 +455,7 @@ export class Replica implements ReplicaCore {
   #onLearned(actor: Actor, from: number, to: number): void {
     this.#batches.isDirty = true;
     this.#counts.learned += to - from + 1;
+    this.bases.learned(actor, from, to);
     for (const { link, sender } of this.#peers.values()) {
       link.peer.learned(actor, from, to);
       if (link !== this.#source) link.unadvertised.add(actor, from, to);
@@ -450,6 +468,7 @@ export class Replica implements ReplicaCore {
   #onCompleted(news: Clock): void {
     this.#batches.isDirty = true;
     this.#counts.learned += dotCountOf(news);
+    this.bases.learnedAll(news);
     for (const { link, sender } of this.#peers.values()) {
       link.peer.learnedAll(news);
       if (link !== this.#source) link.unadvertised.addAll(news);
@@ -794,6 +813,7 @@ export class Replica implements ReplicaCore {
     this.wallClock?.sweep(now);
     this.#expiry.sweep(now);
     this.#rescue.sweep();
+    this.#baseMaker?.advance(now);
     this.engine.prune();
   }
 
@@ -880,6 +900,15 @@ export class Replica implements ReplicaCore {
 
   seenHere(): Clock {
     return seenHere(this.#core, this.#tombstones, this.#roster);
+  }
+
+  nameClock(now: Now): void {
+    this.#enter(now);
+    this.#baseMaker?.advance(now);
+  }
+
+  sessionClock(): Clock {
+    return sessionClock(this.#core, this.#tombstones);
   }
 
   markSync(): SyncMark {

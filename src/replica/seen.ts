@@ -1,8 +1,8 @@
 /**
  * Computes which events this replica and the other members are known to have seen.
  *
- * A session's token lists the events seen here, so that the session can continue on another node without reading older
- * data. To keep the token small, it leaves out the events that every member has.
+ * A session's token names the events seen here, so that the session can continue on another node without reading older
+ * data (quorum/session.ts).
  */
 import { Clock } from '../../crdts/clock.ts';
 import type { Dot } from '../../crdts/dot.ts';
@@ -25,7 +25,14 @@ export function causalContextToCome({ engine }: Core, tombstones: Tombstones): C
   return toCome;
 }
 
-/** Returns everything seen here, minus what every member is known to have. */
+/** For a whole token: returns a clock that only a replica with everything seen here contains. */
+export function sessionClock(core: Core, tombstones: Tombstones): Clock {
+  const clock = core.bases.witness();
+  clock.addAll(causalContextToCome(core, tombstones));
+  return clock;
+}
+
+/** For a partial token: returns everything seen here, minus what every member is known to have. */
 export function seenHere(core: Core, tombstones: Tombstones, roster: Roster): Clock {
   const { engine, identity } = core;
   const seen = engine.clock.clone();

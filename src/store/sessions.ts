@@ -2,25 +2,37 @@
  * Sessions: creates tokens that describe what a session has written and seen, and waits until this store has what a
  * token describes.
  *
- * ⚑ one-of-all: a token omits the events that all members have (quorum/session.ts), on the assumption that the store
- * that resumes the session has them too. But if this store's directory was replaced by an older copy, it has lost such
- * events without knowing it. So after a start, the store does not resume a session until it has caught up with another
+ * Tokens are whole unless the clock has no short name (quorum/session.ts).
+ *
+ * ⚑ one-of-all: a partial token omits the events that all members have, on the assumption that the store that resumes
+ * the session has them too. But if this store's directory was replaced by an older copy, it has lost such events
+ * without knowing it. So after a start, the store does not accept a partial token until it has caught up with another
  * member. Tokens that it has issued since that start are exempt, because it still has everything they cover.
  */
 import { NO_BYTES } from '../../crdts/record.ts';
 import { fromByteString, toByteString } from '../../crdts/bytes.ts';
+import type { Clock } from '../../crdts/clock.ts';
 import { fromBase64Url, toBase64Url } from '../system/base64url.ts';
 import { QUORUM_TIMEOUT_MS } from '../node/limits.ts';
 import type { Node } from '../node/node.ts';
 import type { WaitOptions } from '../node/waiters.ts';
-import { decodeSession, encodeSession, invalid, NO_CLUSTER, type SessionToken } from '../quorum/session.ts';
+import {
+  decodeSession,
+  encodeSession,
+  encodeWholeSession,
+  invalid,
+  NO_CLUSTER,
+  type SessionToken,
+} from '../quorum/session.ts';
 import type { Scope } from '../node/scope.ts';
 
-/** How many of this run's latest tokens to remember until the store has what all members have. About 100 bytes each. */
+/** How many of this run's partial tokens to remember until the store has what all members have. 100 bytes each. */
 const OWN_TOKENS_MAX = 10_000;
 
 export interface SessionParts {
   readonly node: Node;
+  /** See `ReplicaCore.sessionClock`. */
+  readonly clock: () => Clock;
   /** See `ReplicaOptions.hash`. */
   readonly hash: (bytes: Uint8Array) => Uint8Array;
   /** Resolves once this store has reached a member or is standalone. Throws `Timeout`. */
@@ -50,11 +62,13 @@ export class Sessions {
 
   /** Resolves with a token once everything it covers is durable locally. Throws `SessionTooLarge`, `StorageClosed`. */
   async token(): Promise<string> {
-    const { node } = this.#parts;
-    const seen = await node.seenHere();
+    const { node, clock } = this.#parts;
+    const seen = await node.batchClosed(clock);
     const cluster = this.#cluster;
-    const text = toBase64Url(encodeSession(seen, cluster));
     this.#clusters.add(cluster);
+    const whole = encodeWholeSession(seen, cluster);
+    if (whole !== null) return toBase64Url(whole);
+    const text = toBase64Url(encodeSession(await node.seenHere(), cluster));
     if (node.isOneOfAll) this.#own.clear();
     else this.#remember(text);
     return text;
@@ -82,9 +96,9 @@ export class Sessions {
     const isMet = this.#isOfThisCluster(token);
     if (!isMet) await this.#meetCluster(token, { ...options, timeoutMs });
     // This run issued the token, so the store has everything it covers.
-    if (this.#own.has(this.#nameOf(text))) return;
+    if (!token.isWhole && this.#own.has(this.#nameOf(text))) return;
     const leftMs = isMet ? timeoutMs : Math.max(1, Math.ceil(endMs - performance.now()));
-    await this.#parts.node.quorum.catchUp(token.clock, { ...options, timeoutMs: leftMs });
+    await this.#parts.node.quorum.catchUp(token, { ...options, timeoutMs: leftMs });
   }
 
   #isOfThisCluster({ cluster }: SessionToken): boolean {

@@ -237,7 +237,7 @@ export class Store extends Handles<Write> {
     this.#interests = () => replica.interests;
     this.#node = node;
     this.#host = host;
-    this.#watches = new Watches(node, replica.engine);
+    this.#watches = new Watches(node, replica.engine, replica.bases);
     this.#inspector = platform.inspector({
       subject: () => node.subject(),
       batchClosed: (read) => node.batchClosed(read),
@@ -248,6 +248,7 @@ export class Store extends Handles<Write> {
     });
     this.#sessions = new Sessions({
       node,
+      clock: () => replica.sessionClock(),
       hash,
       ready: (options) => this.ready(options),
       isReady: () => this.isReady,
@@ -267,6 +268,7 @@ export class Store extends Handles<Write> {
     if (journal === null) this.#node.change((replica) => replica.clearJournal());
     if (rejoin) this.#node.change((replica, at) => replica.rejoin(at));
     if (this.#standing.isAlone) this.#node.change((replica, at) => replica.standAlone(at));
+    this.#node.change((replica, at) => replica.nameClock(at));
     this.#peers.start();
     await this.#node.flush();
     if (where !== null) {

@@ -148,8 +148,8 @@ export class Session extends View {
 
   /**
    * Returns a token of up to about 2,800 characters that covers everything this session has written or may have read.
-   * Resolves when all of that is durable locally. Throws `SessionTooLarge` if a member has been offline for so long
-   * that the data it lacks cannot be described in a token.
+   * Resolves when all of that is durable locally. Throws `SessionTooLarge` if this node is so far out of sync that
+   * what it has seen cannot be described in a token.
    */
   token(): Promise<string> {
     return this.#token();

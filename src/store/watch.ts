@@ -21,7 +21,14 @@ import { check, isCount } from '../node/checks.ts';
 import { WATCH_BUFFER_DEFAULT, WATCH_BUFFER_MAX } from '../node/limits.ts';
 import { placeOfCorrupt } from '../inspect/place.ts';
 import { valueOf } from '../inspect/reading.ts';
-import { decodePosition, encodePosition, Feed, type FeedPage, type FeedSource } from '../replica/feed.ts';
+import {
+  decodePosition,
+  encodePosition,
+  Feed,
+  type FeedPage,
+  type FeedPositions,
+  type FeedSource,
+} from '../replica/feed.ts';
 
 export interface WatchOptions {
   /**
@@ -90,9 +97,12 @@ const PAGE_BYTES = 256 * 1024;
 
 export interface WatchHost {
   readonly source: FeedSource;
+  readonly positions: FeedPositions;
   /** See `Node.atBatchClose`. */
   atBatchClose(callback: (commit: Commit) => void): void;
   nowMs(): number;
+  /** Called with `Feed.isUnsettled` after every read. */
+  setUnsettled(watch: Watch, isUnsettled: boolean): void;
   /** Called when the watch ends. */
   ended(watch: Watch): void;
 }
@@ -112,7 +122,7 @@ export class Watch implements AsyncIterableIterator<WatchItem, undefined> {
   readonly #host: WatchHost;
   readonly #feed: Feed;
   readonly #signal: AbortSignal | undefined;
-  readonly #begin: string | Position;
+  readonly #begin: string | Clock;
   readonly #items: WatchItem[] = [];
   readonly #readers: Reader[] = [];
   #isReading = false;
@@ -127,8 +137,9 @@ export class Watch implements AsyncIterableIterator<WatchItem, undefined> {
     check('signal', signal, signal === undefined || signal instanceof AbortSignal, 'an AbortSignal');
     this.#host = host;
     this.#signal = signal;
-    this.#feed = new Feed(host.source, { ...keyRange(prefix), since: positionOf(since), bufferMax });
-    this.#begin = since ?? new Position(this.#feed.position);
+    this.#feed = new Feed(host.source, { ...keyRange(prefix), since: positionOf(since), bufferMax }, host.positions);
+    this.#begin = since ?? this.#feed.position;
+    host.setUnsettled(this, this.#feed.isUnsettled);
     if (signal?.aborted === true) this.end();
     else signal?.addEventListener('abort', this.#abort);
   }
@@ -137,7 +148,7 @@ export class Watch implements AsyncIterableIterator<WatchItem, undefined> {
 
   /** The watch's starting position. Pass it as `since` to resume if no item has arrived yet. */
   get clock(): string {
-    return typeof this.#begin === 'string' ? this.#begin : this.#begin.text;
+    return typeof this.#begin === 'string' ? this.#begin : textOf(this.#begin);
   }
 
   [Symbol.asyncIterator](): this {
@@ -215,6 +226,7 @@ export class Watch implements AsyncIterableIterator<WatchItem, undefined> {
         if (error instanceof HearsayError && isCorruptionError(error)) return this.fail(error);
         throw error;
       }
+      this.#host.setUnsettled(this, this.#feed.isUnsettled);
       if (commit.isDurable) this.#deliver(items);
       // If the commit fails, the store fails and notifies all its watches.
       else commit.promise.then(() => this.#deliver(items)).catch(() => {});
@@ -235,8 +247,7 @@ export class Watch implements AsyncIterableIterator<WatchItem, undefined> {
 
   #itemsOf(page: FeedPage | null): WatchItem[] {
     if (page === null) return [];
-    const before = new Position(page.before);
-    const after = page.after === page.before ? before : new Position(page.after);
+    const { before, after } = page;
     const last = page.items.at(-1);
     const items: WatchItem[] = [];
     for (const item of page.items) {
@@ -252,7 +263,7 @@ export class Watch implements AsyncIterableIterator<WatchItem, undefined> {
           visible({
             type,
             get clock() {
-              return position.text;
+              return textOf(position);
             },
           }),
         );
@@ -262,18 +273,13 @@ export class Watch implements AsyncIterableIterator<WatchItem, undefined> {
   }
 }
 
-/** A clock whose text is encoded on first use and shared by all items at that position. */
-class Position {
-  readonly #clock: Clock;
-  #text: string | undefined;
+const texts = new WeakMap<Clock, string>();
 
-  constructor(clock: Clock) {
-    this.#clock = clock;
-  }
-
-  get text(): string {
-    return (this.#text ??= toBase64Url(encodePosition(this.#clock)));
-  }
+/** A position is encoded on first use. All items and watches at that position share the text. */
+function textOf(position: Clock): string {
+  const text = texts.get(position) ?? toBase64Url(encodePosition(position));
+  texts.set(position, text);
+  return text;
 }
 
 function positionOf(since: string | undefined): Clock | 'start' | 'now' {
@@ -281,7 +287,7 @@ function positionOf(since: string | undefined): Clock | 'start' | 'now' {
   return since === 'start' ? 'start' : decodePosition(fromBase64Url(since) ?? NO_BYTES);
 }
 
-function changeOf(path: Path, entries: readonly Entry[], nowMs: number, position: Position): WatchChange {
+function changeOf(path: Path, entries: readonly Entry[], nowMs: number, position: Clock): WatchChange {
   const { key, fields, type, element } = placeIn(path);
   const isPresent =
     type === 'register' || type === 'counter'
@@ -297,7 +303,7 @@ function changeOf(path: Path, entries: readonly Entry[], nowMs: number, position
       return stateOf(path, entries, nowMs);
     },
     get clock() {
-      return position.text;
+      return textOf(position);
     },
   });
   if (!isPresent) return change;

@@ -2,21 +2,29 @@
  * Manages all watches of a store. It notifies them of closed batches and of expired records. An expiry is not a write,
  * so expiry-clock.ts polls for it.
  *
- * Invariant: without watches, a batch costs nothing here and no timer runs.
+ * Invariant: without watches, a batch costs nothing here and no timer runs. A batch wakes only the watches that hold
+ * one of its paths.
  */
 import type { Engine } from '../../crdts/engine.ts';
 import type { HearsayError } from '../../crdts/error.ts';
-import type { Path } from '../../crdts/path.ts';
+import { keysPrefix, type Path } from '../../crdts/path.ts';
 import type { Node } from '../node/node.ts';
-import type { FeedSource } from '../replica/feed.ts';
+import type { FeedPositions, FeedSource } from '../replica/feed.ts';
 import { ExpiryClock } from './expiry-clock.ts';
 import { SharedRows } from './shared-rows.ts';
 import { Watch, type WatchHost, type WatchOptions } from './watch.ts';
+import { WatchIndex } from './watch-index.ts';
 
 /**
  * The maximum number of expiries reported at once, equal to a watch's default buffer. The rest are reported on removal.
  */
 const EXPIRED_MAX = 1_024;
+
+/**
+ * The positions of idle watches advance after this many batches, or as many as there are watches if that is more. A
+ * batch thus pays for at most one watch.
+ */
+const QUIET_BATCHES = 256;
 
 export type BatchClosing = Pick<Node, 'atBatchClose'>;
 
@@ -28,17 +36,24 @@ export class Watches {
   readonly #engine: Watched;
   readonly #rows: SharedRows;
   readonly #host: WatchHost;
-  readonly #watches = new Set<Watch>();
+  /** Each watch with its path prefix. */
+  readonly #watches = new Map<Watch, Path>();
+  readonly #index = new WatchIndex<Watch>();
+  /** See `Feed.isUnsettled`. */
+  readonly #unsettled = new Set<Watch>();
+  #batchCount = 0;
   readonly #expiries = new ExpiryClock((afterMs, nowMs) => this.#tellExpired(afterMs, nowMs));
 
-  constructor(node: BatchClosing, engine: Watched) {
+  constructor(node: BatchClosing, engine: Watched, positions: FeedPositions) {
     this.#node = node;
     this.#engine = engine;
     this.#rows = new SharedRows(engine);
     this.#host = {
       source: this.#rows,
+      positions,
       atBatchClose: (callback) => node.atBatchClose(callback),
       nowMs: Date.now,
+      setUnsettled: (watch, isUnsettled) => this.#unsettled[isUnsettled ? 'add' : 'delete'](watch),
       ended: (watch) => this.#ended(watch),
     };
   }
@@ -51,7 +66,9 @@ export class Watches {
   begin(prefix: string, options: WatchOptions): Watch {
     const watch = new Watch(this.#host, prefix, options);
     if (options.signal?.aborted === true) return watch;
-    this.#watches.add(watch);
+    const start = keysPrefix(prefix);
+    this.#watches.set(watch, start);
+    this.#index.add(start, watch);
     this.#expiries.start();
     if (isResumed(options))
       this.#node.atBatchClose(() => watch.batchClosed(this.#engine.expired(Date.now(), EXPIRED_MAX)));
@@ -59,16 +76,23 @@ export class Watches {
   }
 
   #ended(watch: Watch): void {
+    this.#index.delete(this.#watches.get(watch) ?? '', watch);
     this.#watches.delete(watch);
+    this.#unsettled.delete(watch);
     if (this.#watches.size === 0) this.#expiries.stop();
   }
 
   /** Reports changed paths. Null means that there were too many to track. */
   batchClosed(changed: readonly Path[] | null): void {
     if (this.#watches.size === 0) return;
-    const paths = changed && [...new Set(changed)];
+    const matches = this.#index.match(new Set(changed));
+    const isForAll = changed === null || ++this.#batchCount >= Math.max(QUIET_BATCHES, this.#watches.size);
+    if (isForAll) this.#batchCount = 0;
+    const woken = new Set((isForAll ? this.#watches : matches).keys());
+    if (this.#unsettled.size > 0 && !this.#engine.hasCausalContext)
+      for (const watch of this.#unsettled) woken.add(watch);
     this.#rows.during(() => {
-      for (const watch of [...this.#watches]) watch.batchClosed(paths);
+      for (const watch of woken) watch.batchClosed(changed && (matches.get(watch) ?? []));
     });
   }
 
@@ -81,7 +105,7 @@ export class Watches {
 
   /** Ends all watches, with `error` if the store has failed. */
   end(error: HearsayError | null): void {
-    for (const watch of [...this.#watches]) {
+    for (const watch of [...this.#watches.keys()]) {
       if (error === null) watch.end();
       else watch.fail(error);
     }

@@ -12,6 +12,7 @@ import type { Identity } from '../cluster/identity.ts';
 import type { Forwarding } from './forwarding.ts';
 import type { Link } from './link.ts';
 import type { PathOrder } from './path-order.ts';
+import type { ClockBases } from './clock-bases.ts';
 import type { PeerClock } from './peer-clock.ts';
 
 /** This node's part of a round that several members share. */
@@ -23,6 +24,7 @@ export interface Assignment {
 }
 
 export interface Core {
+  readonly bases: ClockBases;
   readonly engine: Engine;
   readonly identity: Identity;
   readonly forwarding: Forwarding;
@@ -56,6 +58,8 @@ export interface Core {
    * leaf.
    */
   packGone(seen: Clock, held: Clock): Uint8Array | null;
+  /** Encodes the bases whose markers a round with this target delivers (clock-bases.ts). A leaf sends none. */
+  packBases(link: Link, target: Clock): Uint8Array | undefined;
   /** Increments an event counter. docs/internals/PROTOCOL.md lists the names. */
   count(name: string): void;
   log(level: (Effect & { type: 'log' })['level'], message: string, fields?: Readonly<Record<string, unknown>>): void;

@@ -299,6 +299,10 @@ export class Receiver {
     if (!round.scopes.isEmpty) this.#core.count('round: alive applied');
     engine.removeDead(heldOf(engine, round.dead), new Clock());
     this.#intake.from(this.#link, () => engine.complete(round.target));
+    if (message.bases !== undefined && this.#link.info?.role === 'member')
+      this.#core.count(
+        this.#core.bases.adopt(message.bases, this.#link.peer.behind) ? 'base: adopted' : 'base: ignored',
+      );
     this.#acknowledge(false);
     this.#intake.completed(this.#link);
   }

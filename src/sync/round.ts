@@ -453,7 +453,9 @@ export class Round {
 
   #complete(): void {
     const { shard } = this.#core.engine;
-    this.#outbox.send({ type: 'complete', shard, floors: this.#link.takeUnadvertisedWatermarks() }, this.target);
+    const bases = this.#core.packBases(this.#link, this.target);
+    const complete = { type: 'complete', shard, floors: this.#link.takeUnadvertisedWatermarks() } as const;
+    this.#outbox.send(bases === undefined ? complete : { ...complete, bases }, this.target);
   }
 
   /**

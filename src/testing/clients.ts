@@ -8,7 +8,7 @@ import type { Edit } from '../../crdts/engine.ts';
 import { endOfPrefix, keyPrefix } from '../../crdts/path.ts';
 import type { Level } from '../quorum/levels.ts';
 import type { Disasters } from './disasters.ts';
-import { hasDurable } from './disk-clocks.ts';
+import { clockOn, hasDurable } from './disk-clocks.ts';
 import type { Membership } from './membership.ts';
 import { isHeld, isPathHeld } from './operations.ts';
 import { dotId, type Oracle } from './oracle.ts';
@@ -56,8 +56,7 @@ export class Clients {
       replacersOf: ({ actor, n }) => oracle.replacersOf(dotId(actor, n)),
     });
     this.#sessions = new Sessions({
-      // Two restored nodes may sync only with each other and not notice what they both lost.
-      isPromised: () => disasters.goneBackCount < 2 && !disasters.hasRotted && !disasters.hasCloned,
+      isPromised: () => !disasters.hasRotted && !disasters.hasCloned,
       isExcused: (path) => oracle.isExcused(path),
       nameOf: ({ actor, n }) => oracle.nameOf(dotId(actor, n)),
       isReplacedAt: ({ actor, n }, ids) =>
@@ -91,15 +90,18 @@ export class Clients {
     return true;
   }
 
-  /** Moves a session that has read everything on `from` to `to`. */
+  /** Moves a session that has read everything on `from` to `to`, and a watch with it. */
   carrySession(from: SimulatedNode, to: SimulatedNode): boolean {
     if (from === to || from.core === null || to.core === null) return false;
     if (this.#processes.isPaused(from) || this.#processes.isPaused(to)) return false;
     if (from.role !== 'member' || from.isDiskHeld) return false;
     this.#processes.syncAll(from);
     const { core } = to;
-    const token = from.core.seenHere();
-    const request = this.#processes.call(to, (now) => core.awaitClock(token, false, now.monoMs + QUORUM_MS, now));
+    const token = from.core.sessionClock();
+    const position = from.core.bases.position();
+    const request = this.#processes.call(to, (now) => core.awaitClock(token, true, now.monoMs + QUORUM_MS, now));
+    const missing = this.#processes.call(to, () => core.bases.missing(position));
+    if (!to.core.isDirty) this.#sessions.resumed(to.name, missing, clockOn(from.disk), clockOn(to.disk));
     this.#sessions.goingOn(to.name, request, from.disk.backup());
     this.#processes.after(to);
     return true;

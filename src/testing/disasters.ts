@@ -18,7 +18,6 @@ export class Disasters {
   readonly #processes: Processes;
   readonly #oracle: Oracle;
   /** Nodes whose disks were rolled back. */
-  readonly #goneBack = new Set<SimulatedNode>();
   #hasGoneBack = false;
   #rotten: SimulatedNode | null = null;
   /** True once a leaf has forged a record. */
@@ -32,11 +31,6 @@ export class Disasters {
   /** True once a disk was rolled back, which makes guard alarms and lost events possible. */
   get hasGoneBack(): boolean {
     return this.#hasGoneBack;
-  }
-
-  /** The number of nodes that were rolled back. Bit rot alone does not count. */
-  get goneBackCount(): number {
-    return this.#goneBack.size;
   }
 
   /** True once a disk silently lost records. The consistency guards must then repair it, and deletes may be undone. */
@@ -87,7 +81,6 @@ export class Disasters {
 
   #wentBack(node: SimulatedNode, before: Clock): void {
     this.#hasGoneBack = true;
-    this.#goneBack.add(node);
     this.#oracle.wentBack(
       before,
       clockOn(node.disk),

@@ -40,6 +40,7 @@ export interface ProcessesOptions {
   readonly seed: number;
   readonly create: ReplicaMaker;
   readonly pace: Partial<Pace>;
+  readonly baseIntervals?: number;
   /** How long a batch stays open. `syncMs` is the further time until it is durable. */
   readonly sealMs: number;
   readonly syncMs: number;
@@ -134,6 +135,7 @@ export class Processes {
         // An existing store keeps its previous interests if they are omitted, so request all keys explicitly.
         interests: node.interests ?? (node.role === 'leaf' && node.runCount > 1 ? [''] : undefined),
         pace: options.pace,
+        baseIntervals: options.baseIntervals,
         detector,
         removalRecords: SLICE_RECORDS,
         isEphemeral: node.isEphemeral,

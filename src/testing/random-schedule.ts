@@ -73,6 +73,7 @@ class Generator {
       syncMs: random.pick([0, 0, 0, 1, 5]),
       redialMs: random.pick([null, 5, 50]),
       pace: random.pick(PACES),
+      ...(this.#profile.does.session !== undefined && this.#seed % 3 < 2 && { baseIntervals: this.#seed % 3 }),
       // Derived from the seed, because drawing another random number would change every existing seed's schedule.
       ...(this.#seed % TRACED_SEEDS === 0 && { isTraced: true }),
       ...(this.#profile.verdicts === true ? LIVENESS_STATES : {}),

@@ -47,6 +47,8 @@ export interface Setup {
   /** Attach trace context to every write. Default: false. */
   readonly isTraced?: boolean;
   readonly pace: Partial<Pace>;
+  /** See `ReplicaOptions.baseIntervals`. With 0 or 1, even the small clocks of a simulation are abbreviated. */
+  readonly baseIntervals?: number;
   /** Overrides of the failure detector's LAN settings. By default, heartbeats are so rare that they hardly matter. */
   readonly detector?: Partial<DetectorOptions>;
 }

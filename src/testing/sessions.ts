@@ -7,6 +7,7 @@
  * that the previous replica had and that no event has replaced.
  */
 import type { Outcome, RequestId } from '../protocol/terms.ts';
+import type { Clock } from '../../crdts/clock.ts';
 import { Engine, PATHS_END } from '../../crdts/engine.ts';
 import type { Path } from '../../crdts/path.ts';
 import type { Entry } from '../../crdts/record.ts';
@@ -38,6 +39,12 @@ export class Sessions {
 
   goingOn(who: string, request: RequestId, seen: Backup): void {
     this.#seen.set(`${who} ${request}`, seen);
+  }
+
+  /** Checks a cursor from a replica with the clock `there`. `missing` is what a watch resumed from it would walk. */
+  resumed(who: string, missing: Clock, there: Clock, here: Clock): void {
+    if (!missing.contains(here.minus(there)))
+      failure('SessionBackwards', `A watch that resumes on ${who} skips events that its previous replica lacked.`);
   }
 
   /** Forgets the pending requests of a process that has ended. */

@@ -25,6 +25,12 @@ export interface Mutant {
 
 const patch = (file: string, find: string, replace: string): Patch => ({ file, find, replace });
 
+/** Makes the simulated clients carry partial session tokens, as older builds issue them. */
+const PARTIAL_TOKENS: readonly Patch[] = [
+  patch('src/testing/clients.ts', 'from.core.sessionClock()', 'from.core.seenHere()'),
+  patch('src/testing/clients.ts', 'awaitClock(token, true,', 'awaitClock(token, false,'),
+];
+
 export const MUTANTS: readonly Mutant[] = [
   {
     rule: 'ghost-join',
@@ -661,13 +667,14 @@ export const MUTANTS: readonly Mutant[] = [
     without: 'who may lack what all members have asks one of them first',
     patches: [
       patch('src/quorum/requests.ts', 'if (!isWhole && !this.#core.isOneOfAll())', 'if (this.#last < 0 && !isWhole)'),
+      ...PARTIAL_TOKENS,
     ],
     profile: 'sessions',
   },
   {
     rule: 'known-members',
     without: 'of whom nobody has told, nobody can say what they have',
-    patches: [patch('src/replica/seen.ts', '  if (!roster.isKnown) return seen;\n', '')],
+    patches: [patch('src/replica/seen.ts', '  if (!roster.isKnown) return seen;\n', ''), ...PARTIAL_TOKENS],
     profile: 'sessions',
   },
   {
@@ -679,7 +686,14 @@ export const MUTANTS: readonly Mutant[] = [
         'if (run !== undefined && others.some((other) => other?.has(run.actor, 1) === true))',
         'if (run !== undefined && others.length < 0)',
       ),
+      ...PARTIAL_TOKENS,
     ],
+    profile: 'sessions',
+  },
+  {
+    rule: 'marker',
+    without: 'only a completed round delivers a marker',
+    patches: [patch('src/replica/base-maker.ts', '    this.#write(setRegister(MARKERS, 1, 0));\n', '')],
     profile: 'sessions',
   },
   {

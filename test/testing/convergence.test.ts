@@ -138,17 +138,11 @@ describe('testConvergence', () => {
   test.each(Object.keys(PROFILES) as ProfileName[])(
     'finds nothing wrong with what is right, whatever happens to disks and members: %s',
     (profile) => {
-      // By chance this one would come upon the fault below.
-      const seed = profile === 'sessions' ? 1 : SEED;
-      for (const replicas of [1, 3, 4]) testConvergence({ ...booking, profile, replicas, runs: runs(4), seed });
+      for (const replicas of [1, 3, 4]) testConvergence({ ...booking, profile, replicas, runs: runs(4), seed: SEED });
     },
   );
 
-  // A fault of the store, named in docs/reference/CONSISTENCY.md.
-  test('finds that a session may miss a write while two parts of a new cluster first meet', () => {
-    const message = messageOf(() =>
-      testConvergence({ ...booking, profile: 'sessions', replicas: 4, runs: 1, seed: 484 }),
-    );
-    expect(message).toContain('which it had already read');
+  test('a session misses no write while two parts of a new cluster first meet', () => {
+    expect(() => testConvergence({ ...booking, profile: 'sessions', replicas: 4, runs: 1, seed: 484 })).not.toThrow();
   });
 });
