@@ -52,7 +52,7 @@ export function defineNode(program: Command): void {
     .option('--qr', 'with --serve: print the app invitation even if the output is not a terminal')
     .option(
       '--connections <number>',
-      'maximum number of peer connections, up to 10000; default: 256',
+      'maximum number of peer connections, up to 10000; default: 10000',
       parseCount(1, 10_000),
     )
     .option(

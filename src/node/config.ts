@@ -139,7 +139,7 @@ const isLoopback = (host: string): boolean => host === 'localhost' || host === '
 
 function checkListen(listen: ListenOptions, hasKey: boolean): ListenConfig {
   check('listen', listen, typeof listen === 'object' && listen !== null, 'an object such as { port: 7717 }');
-  const { port, host = '127.0.0.1', connectionsMax = 256, tls, cors, serve } = listen;
+  const { port, host = '127.0.0.1', connectionsMax = 10_000, tls, cors, serve } = listen;
   check('listen.port', port, isCount(port, 0, 65_535), 'an integer from 0 (any free port) to 65,535');
   check('listen.host', host, isText(host) && host !== '', 'an address of this machine');
   check('listen.connectionsMax', connectionsMax, isCount(connectionsMax, 1, 10_000), 'an integer from 1 to 10,000');

@@ -63,7 +63,7 @@ export interface NodeEvents {
   readonly failed: (error: HearsayError, lostCount: number) => void;
 }
 
-type NodeReplica = ReplicaCore & { readonly engine: Engine; readonly removals: Removals };
+type NodeReplica = ReplicaCore & { readonly engine: Engine; readonly removals: Removals; readonly hasMember: boolean };
 
 export interface NodeOptions {
   readonly storage: Storage;
@@ -173,6 +173,11 @@ export class Node {
    */
   get partedMs(): number | undefined {
     return this.#links.size === 0 ? this.#partedMs : undefined;
+  }
+
+  /** Whether clocks have been compared with a connected member. */
+  get hasMember(): boolean {
+    return this.#replica.hasMember;
   }
 
   get linkCount(): number {

@@ -135,7 +135,10 @@ export interface ListenOptions {
    * The address to bind. Default: `127.0.0.1`. A non-loopback address requires `key`, or `open` throws `KeyRequired`.
    */
   readonly host?: string | undefined;
-  /** The maximum number of peer connections, 1–10,000. Each uses up to 1 MiB of buffers. Default: 256. */
+  /**
+   * The maximum number of peer connections, 1–10,000. On Linux, they also get at most three quarters of the limit of
+   * open files. A slow one uses up to 1 MiB of buffers. Default: 10,000.
+   */
   readonly connectionsMax?: number | undefined;
   /**
    * Web origins that may call the HTTP API with a token, such as `https://app.example`; at most 100. Requires `key`.

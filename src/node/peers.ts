@@ -140,7 +140,7 @@ export class Peers implements Network {
 
   membersChanged(): void {
     // Every member would refuse a removed node, and it can get a new id only by restarting.
-    if (this.#node.status().isRemoved) return this.#mesh.stop();
+    if (this.#node.isRemoved) return this.#mesh.stop();
     const others = this.#node.members().filter((member) => member.node !== this.#node.id && isCurrent(member));
     this.#mesh.setMembers(others);
   }

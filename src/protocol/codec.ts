@@ -36,6 +36,7 @@ const READS_GONE = 4;
 const HAS_KEYS = 8;
 const READS_SKETCHES = 16;
 const READS_PARTIAL = 32;
+const RESTS = 64;
 
 const CODES = {
   hello: 1,
@@ -94,6 +95,7 @@ function itemsOf(m: Message): unknown[] {
         (m.role === 'leaf' ? LEAF : 0) +
           (m.isLone ? LONE : 0) +
           (m.readsGone ? READS_GONE : 0) +
+          (m.rests ? RESTS : 0) +
           (m.readsPartial ? READS_PARTIAL : 0) +
           (m.hasKeys ? HAS_KEYS : 0) +
           (m.readsSketches ? READS_SKETCHES : 0),
@@ -152,6 +154,7 @@ function itemsOf(m: Message): unknown[] {
     case 'linked':
       return [m.members];
     case 'beat':
+      if (m.restMs !== undefined) return [m.wallMs, m.sent, m.suspects, m.restMs];
       return m.suspects.length === 0 ? [m.wallMs, m.sent] : [m.wallMs, m.sent, m.suspects];
     case 'part':
       return [m.bytes, m.isLast];
@@ -274,6 +277,7 @@ function readHello(items: Items): Hello {
     floorsHash: items.bytes(8),
     ...((flags & READS_GONE) !== 0 && { readsGone: true }),
     ...((flags & READS_PARTIAL) !== 0 && { readsPartial: true }),
+    ...((flags & RESTS) !== 0 && { rests: true }),
     ...((flags & HAS_KEYS) !== 0 && { hasKeys: true }),
     ...((flags & READS_SKETCHES) !== 0 && { readsSketches: true }),
   };
@@ -390,7 +394,13 @@ function read(type: Message['type'], items: Items): Message {
     case 'linked':
       return { type, members: items.ids(LINKED_MAX) };
     case 'beat':
-      return { type, wallMs: items.count(), sent: items.count(), suspects: items.ids(SUSPECTS_MAX) };
+      return {
+        type,
+        wallMs: items.count(),
+        sent: items.count(),
+        suspects: items.ids(SUSPECTS_MAX),
+        ...(!items.isOver && { restMs: items.count() }),
+      };
     case 'part':
       return { type, bytes: items.bytes(), isLast: items.flag() };
     case 'part-ack':

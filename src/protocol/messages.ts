@@ -82,6 +82,8 @@ export interface Hello {
   readonly readsSketches?: true;
   /** The sender understands partial records (`SentRecord.isPartial`). */
   readonly readsPartial?: true;
+  /** The sender understands `Beat.restMs`, and as a leaf repeats its request while it waits for a clock. */
+  readonly rests?: true;
   /** Only with `isLone`: the sender holds keys, which would be merged into the cluster that it joins. */
   readonly hasKeys?: true;
 }
@@ -360,6 +362,8 @@ export interface Beat {
   readonly sent: number;
   /** The ids of the members that the sender considers suspect or down, 16 bytes each. Omitted on the wire if empty. */
   readonly suspects: Uint8Array;
+  /** The next heartbeat may take this long. Sent only on a link with a leaf, to a peer whose hello has `rests`. */
+  readonly restMs?: number;
 }
 
 /** One part of a message that is longer than a frame. The last part completes the message. */

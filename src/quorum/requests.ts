@@ -323,7 +323,7 @@ export class Requests {
   #askMore(pending: PendingRead, count: number, now: Now): void {
     if (count <= 0) return;
     const candidates: Link[] = [];
-    for (const link of this.#core.links.values()) {
+    for (const link of this.#core.memberLinks) {
       const node = link.info?.node;
       if (!link.isReady || node === undefined || !pending.missing.has(node) || pending.asked.has(node)) continue;
       if (this.#parts.isTrusted(node)) candidates.unshift(link);

@@ -35,6 +35,9 @@ import { causalContextToCome } from './seen.ts';
 
 export const RECOVERING = ['Recovering', 'This replica lost events and is resyncing.'] as const;
 
+/** A resting link is checked this many times less often. */
+const RESTING_CHECKS = 20;
+
 export interface ContentsParts {
   readonly core: Core;
   readonly tombstones: Tombstones;
@@ -122,7 +125,7 @@ export class Contents {
   tick({ link, sender, receiver }: Peer, { monoMs }: Now): void {
     const { pace, random } = this.#core;
     if (monoMs < link.checkMs) return;
-    link.checkMs = monoMs + jittered(pace.checkMs, 0.2, random);
+    link.checkMs = monoMs + jittered(pace.checkMs, 0.2, random) * (link.restUntilMs === null ? 1 : RESTING_CHECKS);
     if (link.unadvertised.isEmpty && sender.isIdle && link.isQueueEmpty) this.#sayCheck(link, receiver.hasRound);
   }
 
@@ -142,7 +145,7 @@ export class Contents {
   /** Handles a peer's `check`. */
   checked({ link, sender, receiver }: Peer, check: Check): void {
     // The peer sends it only after advertising its whole clock. If the clocks appear equal, the hashes must match.
-    if (!link.isReady || !link.peer.isEqual) return;
+    if (!link.isReady || link.parking?.isCurrent(link) === false || !link.peer.isEqual) return;
     if (!isHashOf(check.clockHash, this.#core.engine.clock)) {
       this.#core.count('check: clocks differ');
       return this.#parts.hangUp(link, 'ClocksDiffer', 'The clocks differ unexpectedly. Comparing again.');

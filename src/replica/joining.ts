@@ -199,7 +199,7 @@ export class ClusterState {
    */
   #goOn(): void {
     if (this.#parts.isRemoving()) return;
-    const links = [...this.#core.links.values()].filter((link) => link.isReady && link.info?.role === 'member');
+    const links = [...this.#core.memberLinks].filter((link) => link.isReady);
     if (!links.some((link) => this.#isStaying(link)) || !links.every((link) => this.#hasAll(link))) return;
     this.#owed = null;
     if (this.#identity.self.status === 'leaving') {
@@ -299,7 +299,7 @@ export class ClusterState {
 
   /** Checks for peers whose data has all arrived without a round. */
   #lookAround(): void {
-    for (const link of [...this.#core.links.values()]) if (link.isReady && link.peer.ahead.isEmpty) this.caughtUp(link);
+    for (const link of [...this.#core.memberLinks]) if (link.isReady && link.peer.ahead.isEmpty) this.caughtUp(link);
   }
 
   /** Call when a member closes a link because this node was removed. */

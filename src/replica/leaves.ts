@@ -58,6 +58,19 @@ export class Leaves {
     return this.#isRevoked(link) ? REVOCATION : null;
   }
 
+  /**
+   * Call when a leaf's link is accepted. If its node has another link, one of them is dead or leads to a copy of its
+   * store. Both then get frequent heartbeats, which show that.
+   */
+  met(link: Link, nowMs: number): void {
+    const { links, pace } = this.#parts.core;
+    for (const other of links.values()) {
+      if (other === link || other.info?.node !== link.info?.node) continue;
+      link.hurriedUntilMs = nowMs + pace.silenceMs;
+      other.hurriedUntilMs = link.hurriedUntilMs;
+    }
+  }
+
   #isRevoked({ rights }: Link): boolean {
     const grant = rights?.grant ?? null;
     return grant !== null && this.tokens.isRevoked(grant.id);

@@ -106,7 +106,7 @@ export class Liveness {
       this.#acquaintances.set(node, known);
       if (role === 'member' && (isWatchingAll || known.nonce !== null)) this.#detector?.watch(node, now.monoMs);
     }
-    for (const link of this.#core.links.values()) if (link.isReady) this.#meet(link, now);
+    for (const link of this.#core.memberLinks) if (link.isReady) this.#meet(link, now);
   }
 
   #forget(node: string): void {

@@ -119,6 +119,7 @@ export class Meeting {
       readsGone: true,
       readsSketches: true,
       readsPartial: true,
+      rests: true,
       ...(link.introduction.isLone && this.#hasKeys() && { hasKeys: true }),
     };
     link.say(hello, this.#core.batch());

@@ -17,6 +17,7 @@ import { SecondHop } from '../sync/second-hop.ts';
 import { assign } from '../sync/shared-delivery.ts';
 import { BaseMaker, basesOfRound } from './base-maker.ts';
 import { ExpiryTurns } from './expiry-turns.ts';
+import { Parking } from './parking.ts';
 import { WriterIds } from './writer-ids.ts';
 import { WallClock } from './wall-clock.ts';
 
@@ -29,6 +30,7 @@ export const memberParts = {
   FailureDetector,
   LeafRights,
   LeafTrust,
+  Parking,
   PathOrder,
   Seats: WriterIds,
   SecondHop,

@@ -6,8 +6,8 @@
  *
  *     a write          → writing.ts → engine → each link's sender → closeBatch: pushed, held back until durable
  *     a message        → its link → its handler → engine → acknowledged, held back until durable
- *     a record changes → contents.ts, the journal, the membership table, running rounds, the change feed
- *     a dot is learned → each link's view of the peer's clock
+ *     a record changes → contents.ts, the journal, the membership table, links.ts, the change feed
+ *     a dot is learned → links.ts: each link's view of the peer's clock
  *     a peer connects  → meeting.ts → comparing.ts → ready: rounds, requests, quorums
  *     time passes      → links, requests, removals, consistency checks, tombstones, expiry
  *
@@ -25,7 +25,7 @@ import { wallMsOf } from '../../crdts/timestamp.ts';
 import { decodeFrame, type Frame } from '../protocol/codec.ts';
 import type { Hello, Message } from '../protocol/messages.ts';
 import { unreachable } from '../protocol/unreachable.ts';
-import { DETECTOR_PRESETS, heartbeatDelayMs } from '../cluster/detector.ts';
+import { DETECTOR_PRESETS } from '../cluster/detector.ts';
 import { prefixesOf, type Proven } from '../cluster/grants.ts';
 import { Identity } from '../cluster/identity.ts';
 import type { MemberEntry } from '../cluster/membership.ts';
@@ -56,9 +56,11 @@ import type { ReplicaCore, ReplicaMeasures, ReplicaOptions, ReplicaStatus } from
 import { Counts } from './counts.ts';
 import { DocumentRescue } from './document-rescue.ts';
 import { Expiry } from './expiry.ts';
+import { Heartbeats } from './heartbeats.ts';
 import { Holding } from './holding.ts';
 import { ClusterState } from './joining.ts';
-import { checkIsMember, isLeaf, Leaves } from './leaves.ts';
+import { checkIsMember, Leaves } from './leaves.ts';
+import { Links } from './links.ts';
 import { type Expected, Meeting } from './meeting.ts';
 import type { MemberParts } from './member-parts.ts';
 import { OwnEvents } from './own-events.ts';
@@ -83,8 +85,8 @@ const PACE: Pace = {
   scrubMs: 1_000,
 };
 
-/** With more links than this, routine messages to leaves are sent in groups. */
-const CROWD_LINKS = 16;
+/** The interval of the timer that a crowd of links to leaves shares (`Links.isCrowded`). */
+const CROWD_TICK_MS = 25;
 
 export class Replica implements ReplicaCore {
   readonly bases: ClockBases;
@@ -104,6 +106,7 @@ export class Replica implements ReplicaCore {
   readonly #replicationBacklog: ReplicationBacklog;
   readonly #expiry: Expiry;
   readonly #tombstones: Tombstones;
+  readonly #heartbeats: Heartbeats;
   readonly #holding: Holding;
   readonly #journal: Journal;
   readonly #leaves: Leaves;
@@ -124,15 +127,15 @@ export class Replica implements ReplicaCore {
   readonly #liveness: Liveness;
   readonly #writing: Writing;
 
-  readonly #peers = new Map<LinkId, Peer>();
-  readonly #links = new Map<LinkId, Link>();
+  readonly #links = new Links();
   readonly #backlog: Backlog = { queued: 0, asked: 0 };
   readonly #effects: Effect[] = [];
   #now: Now;
   /** When the next sweep is due: tombstones, clone detection and other periodic work. */
   #sweepMs: number;
-  /** The link whose message is being applied. */
-  #source: Link | null = null;
+  #tickedMs = Number.NEGATIVE_INFINITY;
+  /** Some links were left out of the last `#advance`. */
+  #isAdvanceDue = false;
   #isClosed = false;
 
   constructor(options: ReplicaOptions) {
@@ -161,7 +164,9 @@ export class Replica implements ReplicaCore {
       pace: { ...PACE, ...options.pace },
       detector: options.detector ?? DETECTOR_PRESETS.lan,
       random: options.random,
-      links: this.#links,
+      links: this.#links.all,
+      memberLinks: this.#links.members,
+      isOfLinkedLeaf: (actor) => this.#links.isOfLeaf(actor),
       batch: () => this.#batches.last,
       clockOf: (node) => this.#tombstones.clockOf(node),
       isSilent: () => this.#cluster.isSilent,
@@ -180,7 +185,18 @@ export class Replica implements ReplicaCore {
     const effect = (effect: Effect): unknown => this.#effects.push(effect);
     const hangUp = (link: Link, code: string, reason: string): void => this.#meeting.hangUp(link, code, reason);
     this.wallClock = memberParts && new memberParts.WallClock(this.#core);
-    this.#presence = new Presence(this.#core, (each) => this.#effects.push(each));
+    if (options.role === 'member' && memberParts !== null)
+      this.#links.parking = new memberParts.Parking({
+        core: this.#core,
+        awake: this.#links.awake,
+        now: () => this.#now,
+      });
+    this.#heartbeats = new Heartbeats({
+      core: this.#core,
+      suspects: () => this.#liveness.suspects,
+      isWaiting: () => this.#requests.size > 0,
+    });
+    this.#presence = new Presence(this.#core, effect, (path) => this.#links.at(path));
     this.#writing = new Writing({
       core: this.#core,
       now: () => this.#now,
@@ -215,7 +231,7 @@ export class Replica implements ReplicaCore {
         core: this.#core,
         tombstones: this.#tombstones,
         hash: options.hash,
-        senderOf: (link) => (this.#peers.get(link.id) as Peer).sender,
+        senderOf: (link) => (this.#links.get(link.id) as Peer).sender,
         hangUp,
         touched: () => (this.#batches.isDirty = true),
         refuseDamaged: () => options.store.refuseDamaged?.(),
@@ -349,7 +365,7 @@ export class Replica implements ReplicaCore {
     const dots = new Clock();
     for (const { actor, n } of written) dots.add(actor, n, n);
     const message = { type: 'trace', shard, dots: encodeClock(dots), context } as const;
-    for (const { link, traces } of this.#peers.values()) {
+    for (const { link, traces } of this.#links.awake) {
       if (link.isReady && link.info?.role === 'member' && traces.mayTell()) link.say(message, this.#core.batch());
     }
   }
@@ -357,7 +373,7 @@ export class Replica implements ReplicaCore {
   #onWritten(path: Path, dot: Dot): void {
     this.#counts.written++;
     this.#ownEvents.written(dot);
-    for (const { sender } of this.#peers.values()) sender.written(path);
+    this.#links.written(path);
   }
 
   get interests(): Prefixes {
@@ -398,24 +414,36 @@ export class Replica implements ReplicaCore {
     this.#advance(now);
   }
 
-  /** Queues new frames, and sends the queued ones whose data is durable. */
-  #advance(now: Now): void {
+  /** Queues new frames, and sends the queued ones whose data is durable. With `only`, other links wait for a tick. */
+  #advance(now: Now, only?: Peer): void {
     this.#cluster.advance();
     this.#leaves.advance();
     this.#liveness.advance(now);
     const isSilent = this.#cluster.isSilent;
-    for (const { link, sender } of this.#peers.values()) {
-      try {
-        if (!isSilent && !this.#holding.isMute(link, now)) sender.advance(now);
-      } catch (error) {
-        this.#survive(error);
-      }
-      link.pump(this.#batches.durable, now.monoMs);
-      if (link.isClogged(now.monoMs))
-        this.#meeting.hangUp(link, 'TooSlow', 'Slow consumer: its send queue is backed up.');
+    this.#isAdvanceDue = only !== undefined;
+    if (only !== undefined) this.#advanceLink(only, isSilent, now);
+    else {
+      for (const peer of this.#links.awake) this.#advanceLink(peer, isSilent, now);
+      for (const peer of this.#links.parking?.busy ?? []) this.#advanceLink(peer, isSilent, now);
     }
     if (this.#core.role === 'leaf') this.#holding.advance();
     this.#requests.advance(this.#batches.durable, now);
+  }
+
+  #advanceLink(peer: Peer, isSilent: boolean, now: Now): void {
+    const { link, sender } = peer;
+    const { parking } = this.#links;
+    if (link.state === 'closed') return;
+    try {
+      if (!isSilent && !parking?.park(peer, now.monoMs) && !this.#holding.isMute(link, now)) sender.advance(now);
+    } catch (error) {
+      this.#survive(error);
+    }
+    link.pump(this.#batches.durable, now.monoMs);
+    parking?.pumped(peer);
+    this.#heartbeats.advance(peer, now.monoMs);
+    if (link.isClogged(now.monoMs))
+      this.#meeting.hangUp(link, 'TooSlow', 'Slow consumer: its send queue is backed up.');
   }
 
   /** Handles a corrupt record: the current step is abandoned, and a repair from peers starts. Rethrows other errors. */
@@ -442,13 +470,15 @@ export class Replica implements ReplicaCore {
     this.#journal.note(path, before, after, this.#now.wallMs);
     this.#rescue.changed(path, before, after);
     if (isSystem) {
-      if (this.#source !== null) this.#ownEvents.received(path, before, after);
+      if (this.#links.source !== null) this.#ownEvents.received(path, before, after);
       this.identity.changed(path, before, after);
-      this.#cluster.tableChanged();
       this.#leaves.changed(path);
-      this.#liveness.tableChanged();
+      if (this.#links.parking?.isOfLeaf(path, before, after) !== true) {
+        this.#cluster.tableChanged();
+        this.#liveness.tableChanged();
+      }
     }
-    for (const { sender } of this.#peers.values()) sender.changed(path, before, after);
+    this.#links.changed(path, before, after);
     this.#batches.changed(path, before, after);
   }
 
@@ -456,12 +486,8 @@ export class Replica implements ReplicaCore {
     this.#batches.isDirty = true;
     this.#counts.learned += to - from + 1;
     this.bases.learned(actor, from, to);
-    for (const { link, sender } of this.#peers.values()) {
-      link.peer.learned(actor, from, to);
-      if (link !== this.#source) link.unadvertised.add(actor, from, to);
-      sender.learned(this.#now);
-    }
-    for (const peer of this.#tombstones.clocks()) if (!this.#isLinked(peer)) peer.learned(actor, from, to);
+    this.#links.learned(actor, from, to, this.#now);
+    for (const peer of this.#tombstones.clocks()) if (!this.#links.updates(peer)) peer.learned(actor, from, to);
   }
 
   /** Like `#onLearned`, for many dots at once. */
@@ -469,23 +495,13 @@ export class Replica implements ReplicaCore {
     this.#batches.isDirty = true;
     this.#counts.learned += dotCountOf(news);
     this.bases.learnedAll(news);
-    for (const { link, sender } of this.#peers.values()) {
-      link.peer.learnedAll(news);
-      if (link !== this.#source) link.unadvertised.addAll(news);
-      sender.learned(this.#now);
-    }
-    for (const peer of this.#tombstones.clocks()) if (!this.#isLinked(peer)) peer.learnedAll(news);
-  }
-
-  #isLinked(peer: unknown): boolean {
-    for (const { link } of this.#peers.values()) if (link.peer === peer) return true;
-    return false;
+    this.#links.completed(news, this.#now);
+    for (const peer of this.#tombstones.clocks()) if (!this.#links.updates(peer)) peer.learnedAll(news);
   }
 
   #onWatermarkRaised(actor: Actor, n: number): void {
     this.#batches.isDirty = true;
-    if (!this.#reach.speaksFor(actor)) return;
-    for (const { link } of this.#peers.values()) link.unadvertisedWatermarks.add(actor, 1, n);
+    if (this.#reach.speaksFor(actor)) this.#links.watermarkRaised(actor, n);
   }
 
   // ---------------------------------------------------------------- links
@@ -506,7 +522,7 @@ export class Replica implements ReplicaCore {
     const sender = new Sender(this.#core, link, now.monoMs, this.#memberParts?.Answers ?? null);
     const intake: Intake = {
       arriving: (records) => this.removals.settleRecords(records),
-      from: (source, work) => this.#from(source, work),
+      from: (source, work) => this.#links.from(source, work),
       taken: (source, records) => this.#taken(source, records),
       completed: (source) => this.#caughtUp(source),
       copied: (source, records) => this.#contents.copied(source, records),
@@ -514,21 +530,19 @@ export class Replica implements ReplicaCore {
     const receiver = new Receiver(this.#core, link, intake, this.#memberParts?.LeafTrust ?? null);
     // The hello carries the wall clock, so it counts as the first heartbeat.
     link.beatMs += 1_000 * this.#core.detector.heartbeatS;
-    this.#peers.set(id, { link, sender, receiver, traces: new Traces() });
-    this.#links.set(id, link);
+    this.#links.add({ link, sender, receiver, traces: new Traces() });
     this.#meeting.opened(link, isDialer, now, expected);
     link.pump(this.#batches.durable, now.monoMs);
   }
 
   disconnect(id: LinkId, now: Now): void {
     this.#enter(now);
-    const peer = this.#peers.get(id);
+    const peer = this.#links.get(id);
     if (peer === undefined) return;
     // Classify the replication backlog while the link is still available.
     if (peer.link.isReady) this.#replicationBacklog.arePaid(peer.link);
     peer.link.close();
-    this.#peers.delete(id);
-    this.#links.delete(id);
+    this.#links.delete(peer);
     this.#parts.closed(peer.link, now.monoMs);
     this.#tombstones.closed(peer.link);
     this.#roster.closed(peer.link);
@@ -541,7 +555,7 @@ export class Replica implements ReplicaCore {
   setAway(isAway: boolean, now: Now): void {
     this.#enter(now);
     if (isAway) this.#ownWriterId?.leave();
-    else for (const link of this.#links.values()) this.#ownWriterId?.ask(link);
+    else for (const link of this.#links.all.values()) this.#ownWriterId?.ask(link);
     this.#advance(now);
   }
 
@@ -550,36 +564,41 @@ export class Replica implements ReplicaCore {
     this.#ownWriterId?.end();
     this.#advance(now);
     this.#isClosed = true;
-    for (const { link } of [...this.#peers.values()])
+    for (const link of [...this.#links.all.values()])
       this.#meeting.hangUp(link, 'Closing', 'This node is shutting down.');
   }
 
   receive(id: LinkId, bytes: Uint8Array, now: Now): boolean {
     this.#enter(now);
-    const peer = this.#peers.get(id);
+    const peer = this.#links.get(id);
     if (peer === undefined) return true;
     peer.link.heardMs = now.monoMs;
     peer.link.bytesReceived += bytes.length;
     try {
       const frame = decodeFrame(bytes);
       this.#take(peer, frame, bytes.length, now);
-      // `#advance` visits every link. For each idle leaf's heartbeat, that would cost quadratic time.
       const isRoutine = frame.message?.type === 'beat' || frame.message?.type === 'check';
-      if (isRoutine && isLeaf(peer.link) && peer.link.isReady && this.#effects.length === 0) return false;
+      if (isRoutine && peer.link.parking !== null && this.#effects.length === 0) return false;
     } catch (error) {
       this.#refuse(peer.link, error);
     }
     if (peer.link.state !== 'closed') this.#ownEvents.checkActor(peer.link);
     this.#liveness.taken(peer.link, now);
     if (peer.link.info?.role === 'member') this.#requests.heard(peer.link.info.node);
-    this.#advance(now);
+    this.#links.noteActor(peer.link);
+    // Visiting every link after each leaf's message would take quadratic time.
+    this.#advance(now, this.#links.isCrowded && peer.link.info?.role !== 'member' ? peer : undefined);
     return true;
   }
 
   receiving(id: LinkId, now: Now): void {
-    const link = this.#links.get(id);
-    if (link === undefined) return;
+    const peer = this.#links.get(id);
+    if (peer === undefined) return;
+    const { link } = peer;
     link.heardMs = now.monoMs;
+    // The peer's heartbeats are stuck behind this message, so it cannot ask for an answer.
+    link.hurriedUntilMs = now.monoMs + this.#core.pace.silenceMs;
+    this.#heartbeats.advance(peer, now.monoMs);
     this.#liveness.heard(link, now);
   }
 
@@ -626,6 +645,7 @@ export class Replica implements ReplicaCore {
 
   #handle(peer: Peer, message: Message, number: number, now: Now): void {
     const { link, sender } = peer;
+    this.#links.parking?.heard(link, message, now.monoMs);
     if ('told' in message) sender.advertised(this.#comparing.told(link, message.told), now.monoMs);
     switch (message.type) {
       case 'hello':
@@ -677,6 +697,7 @@ export class Replica implements ReplicaCore {
       case 'beat':
         if (!link.hasHeardAll(message.sent)) throw new HearsayError('MessageLost', 'A message was lost on this link.');
         link.heardTime(message.wallMs, now);
+        this.#heartbeats.heard(peer, message, now);
         return this.#liveness.heartbeat(link, message.suspects, now);
       case 'linked':
         return this.#core.forwarding.secondHop?.told(link, message);
@@ -709,6 +730,9 @@ export class Replica implements ReplicaCore {
   // ---------------------------------------------------------------- link state changes
 
   #onMet(link: Link, hello: Hello): void {
+    if (hello.role === 'member') this.#links.members.add(link);
+    else this.#leaves.met(link, this.#now.monoMs);
+    link.mayRest = hello.rests === true && hello.role !== this.#core.role;
     this.#writerIds?.met(link);
     this.#comparing.begin(link, hello);
     if (this.#core.role === 'member' && !this.identity.isKnown) this.#writing.ensureActor();
@@ -739,26 +763,14 @@ export class Replica implements ReplicaCore {
 
   // ---------------------------------------------------------------- incoming records
 
-  #from(link: Link, work: () => void): void {
-    this.#source = link;
-    try {
-      work();
-    } finally {
-      this.#source = null;
-    }
-  }
-
   #taken(link: Link, records: readonly SentRecord[]): void {
     let latest = 0;
     for (const { path, entries } of records) {
       for (const { time } of entries) latest = Math.max(latest, time);
       if (path.startsWith(SYSTEM)) this.#noticeActors(link);
     }
-    for (const { link: to, sender } of this.#peers.values()) {
-      if (to === link) continue;
-      for (const { path } of this.#core.forwarding.select(records, link, to, this.#now.monoMs)) sender.written(path);
-    }
-    for (const context of this.#peers.get(link.id)?.traces.arrived(records) ?? [])
+    this.#links.forward(this.#core, records, link, this.#now.monoMs);
+    for (const context of this.#links.get(link.id)?.traces.arrived(records) ?? [])
       this.#effects.push({ type: 'traced', node: link.info?.node ?? '', context });
     if (latest === 0 || this.#writing.observe(latest)) return;
     this.#counts.count('timestamps too far ahead');
@@ -789,7 +801,9 @@ export class Replica implements ReplicaCore {
     if (this.#isClosed) return;
     this.#enter(now);
     this.#liveness.tick(now);
-    for (const peer of [...this.#peers.values()]) this.#tickLink(peer, now);
+    this.#tickedMs = now.monoMs;
+    this.#links.parking?.tick(now, (peer) => this.#tickLink(peer, now));
+    for (const peer of [...this.#links.awake]) this.#tickLink(peer, now);
     this.#requests.tick(now);
     if (this.removals.isDue(this.#batches.aheadCount)) this.removals.advance();
     try {
@@ -809,7 +823,7 @@ export class Replica implements ReplicaCore {
     const late = this.#parts.late(now.monoMs);
     if (late !== null) this.#meeting.hangUp(late, 'TooSlow', 'A multi-part message blocked other peers.');
     this.#cluster.sweep();
-    this.#core.forwarding.reportLinks(this.#links.values(), this.#liveness.suspects);
+    this.#core.forwarding.reportLinks(this.#links.members, this.#liveness.suspects);
     this.wallClock?.sweep(now);
     this.#expiry.sweep(now);
     this.#rescue.sweep();
@@ -820,19 +834,21 @@ export class Replica implements ReplicaCore {
   #tickLink(peer: Peer, now: Now): void {
     const { link } = peer;
     if (this.#leaves.endExpired(link, now.wallMs)) return;
-    if (now.monoMs - link.heardMs >= this.#core.pace.silenceMs)
+    const dueMs = now.monoMs - this.#links.graceMs(link);
+    if (dueMs >= this.#heartbeats.silentMs(link))
       return this.#meeting.hangUp(link, 'Silence', 'The peer was silent for too long.');
-    if (!link.isReady && now.monoMs >= link.readyByMs(this.#core.pace.silenceMs)) {
+    if (!link.isReady && dueMs >= link.readyByMs(this.#core.pace.silenceMs)) {
       return this.#meeting.hangUp(link, 'Silence', 'The peer did not compare clocks in time.');
     }
-    // Wait until the hello is sent, because a heartbeat would overtake it while it waits for the disk.
-    if (now.monoMs >= link.beatMs && link.bytesSent > 0) {
-      link.beatMs = now.monoMs + heartbeatDelayMs(this.#core.detector, this.#core.random());
-      link.beat(now.wallMs, link.info?.role === 'member' ? this.#liveness.suspects : []);
-    }
-    if (!link.isReady) return;
-    this.#comparing.tick(link, now);
+    if (now.monoMs < link.hurriedUntilMs) this.#heartbeats.advance(peer, now.monoMs);
+    this.#heartbeats.tick(peer, now);
+    if (!link.isReady || link.parking !== null) return;
+    if (this.#mayAdvertise(link)) this.#comparing.tick(link, now);
     this.#contents.tick(peer, now);
+  }
+
+  #mayAdvertise(link: Link): boolean {
+    return this.#links.parking?.mayAdvertise(link, this.#now.monoMs) ?? true;
   }
 
   nextTickMs(): number {
@@ -840,22 +856,22 @@ export class Replica implements ReplicaCore {
     const { aheadCount } = this.#batches;
     if (this.removals.isDue(aheadCount) || this.#holding.isDue(aheadCount)) return this.#now.monoMs;
     const isSilent = this.#cluster.isSilent;
-    // A tick visits every link, so the heartbeats and checks of many leaves share ten ticks per heartbeat interval.
-    const isCrowded = this.#peers.size > CROWD_LINKS;
-    const grainMs = 100 * this.#core.detector.heartbeatS;
     let next = Math.min(
       this.#sweepMs,
       this.#contents.guard.nextMs(this.#now),
       this.#requests.nextMs(),
       this.#liveness.nextMs(),
+      this.#links.parking?.nextMs() ?? Number.POSITIVE_INFINITY,
     );
-    for (const { link, sender } of this.#peers.values()) {
-      const routineMs = Math.min(link.bytesSent > 0 ? link.beatMs : next, link.isReady ? link.checkMs : next);
-      next = Math.min(next, isCrowded && isLeaf(link) ? Math.ceil(routineMs / grainMs) * grainMs : routineMs);
-      next = Math.min(next, link.heardMs + this.#core.pace.silenceMs);
+    const { awake, isCrowded, members } = this.#links;
+    if (isCrowded || this.#isAdvanceDue) next = Math.min(next, this.#tickedMs + CROWD_TICK_MS);
+    const peers = isCrowded ? Array.from(members, ({ id }) => this.#links.get(id) as Peer) : awake;
+    for (const { link, sender } of peers) {
+      next = Math.min(next, link.bytesSent > 0 ? link.beatMs : next, this.#heartbeats.silentMs(link));
       const isMute = this.#holding.isMute(link, this.#now);
       if (!isSilent) next = Math.min(next, isMute ? this.#holding.muteUntilMs(link) : sender.nextMs());
-      if (link.isReady) next = Math.min(next, this.#comparing.nextMs(link));
+      if (link.isReady)
+        next = Math.min(next, link.checkMs, this.#mayAdvertise(link) ? this.#comparing.nextMs(link) : next);
     }
     return next;
   }
@@ -882,6 +898,8 @@ export class Replica implements ReplicaCore {
   awaitClock(clock: Clock, isWhole: boolean, deadlineMs: number, now: Now): RequestId {
     this.#enter(now);
     const request = this.#requests.clock(clock, isWhole, deadlineMs, now, this.#batches.durable);
+    if (this.#core.role === 'leaf' && this.#requests.size > 0)
+      for (const link of this.#links.members) this.#heartbeats.askForClock(link);
     this.#advance(now);
     return request;
   }
@@ -892,6 +910,11 @@ export class Replica implements ReplicaCore {
 
   get isOneOfAll(): boolean {
     return this.#cluster.isOneOfAll;
+  }
+
+  /** Whether clocks have been compared with a connected member. */
+  get hasMember(): boolean {
+    return [...this.#links.members].some((link) => link.isReady);
   }
 
   get isLone(): boolean {

@@ -112,8 +112,7 @@ export class Roster {
   /** False while a connected member's node record has not arrived. */
   #areAllKnown(): boolean {
     const nodes = this.#core.identity.nodes();
-    for (const { info } of this.#core.links.values())
-      if (info?.role === 'member' && !nodes.has(info.node)) return false;
+    for (const { info } of this.#core.memberLinks) if (info !== null && !nodes.has(info.node)) return false;
     return true;
   }
 }

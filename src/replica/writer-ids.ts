@@ -34,7 +34,14 @@ interface Left extends WriterId {
 }
 
 /** Leaves of the same kind hold the same prefixes and have the same permissions. */
-const kindOf = ({ info, rights }: Link): string => JSON.stringify([rights?.grant?.id, info?.interests]);
+function kindOf(link: Link): string {
+  const kind = kinds.get(link) ?? JSON.stringify([link.rights?.grant?.id, link.info?.interests]);
+  kinds.set(link, kind);
+  return kind;
+}
+
+/** Cached, because each returned id is compared with every leaf that asks for one. */
+const kinds = new WeakMap<Link, string>();
 
 export class WriterIds {
   readonly #core: Core;

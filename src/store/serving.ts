@@ -12,10 +12,14 @@ import { answerWithoutUpgrade, closeHttpServer, createHttpServer, listen } from 
 import { watchSockets } from '../http/sockets.ts';
 import { HttpMeter } from '../telemetry/http-meter.ts';
 import { Invitations } from '../auth/invitation.ts';
+import { openFilesMax } from '../system/open-files.ts';
 import { attachSyncServer } from '../transport/ws.ts';
 import type { Config, ListenConfig } from '../node/options.ts';
 import type { Served, ServingParts } from './platform.ts';
 import type { Connection } from '../transport/contract.ts';
+
+/** The share of the limit of open files that peers may use. The rest is for the store, HTTP clients and refusals. */
+const PEERS_SHARE = 0.75;
 
 export interface ServingOptions {
   readonly where: ListenConfig;
@@ -51,7 +55,7 @@ export async function serve(
     refusalOf: (request) => refusalOfUpgrade(request, { origins: cors, hasKey: key !== null }),
     answerOther: (request, socket, head) => answerWithoutUpgrade(server, request, socket, head),
     upgradeOther: watchSockets(api),
-    connectionsMax,
+    connectionsMax: Math.min(connectionsMax, Math.floor(PEERS_SHARE * openFilesMax())),
   });
   const listening = await listen(server, { host, port });
   logger.info({ ...listening }, 'listening');

@@ -102,7 +102,7 @@ export class Standing {
   }
 
   #noticeReady(): void {
-    this.#hasMet = hasMember(this.#node.status().links);
+    this.#hasMet = this.#node.hasMember;
     if (this.#hasMet) this.#readyWaiters.resolveAll();
   }
 

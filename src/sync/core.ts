@@ -32,8 +32,12 @@ export interface Core {
   readonly pace: Pace;
   readonly detector: DetectorOptions;
   readonly random: () => number;
-  /** All open links, in any state. */
+  /** All open links, in any state. A member may have thousands, so do not loop over them per event. */
   readonly links: ReadonlyMap<number, Link>;
+  /** The open links to members, from their hello on. */
+  readonly memberLinks: ReadonlySet<Link>;
+  /** Whether a connected leaf writes under this actor. */
+  isOfLinkedLeaf(actor: Actor): boolean;
   /** The number of the batch whose commit makes the store's current contents durable. */
   batch(): number;
   /** The last known clock of another member. Returns undefined if it has not connected in this run. */

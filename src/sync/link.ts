@@ -54,7 +54,7 @@ const ACK_INTERVALS_MAX = 2_000;
 
 /**
  * Limit on each field of `Backlog`, summed over all links. Above it, nothing more is queued for leaves: there may be
- * hundreds, they are untrusted, and what they do not read stays in this member's memory. With a lower limit, large
+ * thousands, they are untrusted, and what they do not read stays in this member's memory. With a lower limit, large
  * values would reach many leaves one after another.
  */
 export const BACKLOG_BYTES_MAX = 64 * 1024 * 1024;
@@ -125,6 +125,16 @@ interface Route {
   readonly untilMs: number;
 }
 
+/** What a parked link needs from the code that has parked it (src/replica/parking.ts). */
+export interface ParkingHooks {
+  /** Brings the link's clocks up to date, and ends its parking. */
+  wake(link: Link): void;
+  /** Whether the link's clocks are up to date although it is parked. */
+  isCurrent(link: Link): boolean;
+  /** The link has a message to send. */
+  queued(link: Link): void;
+}
+
 export type LinkState = 'hello' | 'comparing' | 'ready' | 'closed';
 
 export class Link {
@@ -166,6 +176,24 @@ export class Link {
   #acknowledged = 0;
   /** The components that track the peer were notified of this link. */
   isMet = false;
+
+  /** Set while the link is parked. `peer` and `unadvertised` then omit the dots that are unrelated to the leaf. */
+  parking: ParkingHooks | null = null;
+  /** For a leaf: a record that it holds may have changed since the local clock was last advertised. */
+  isOwed = true;
+  /** For a leaf: dots that were learned while the link was parked, and that changed none of its records. */
+  unrelated: Clock | null = null;
+
+  /** Both sides may send fewer heartbeats while they wait for nothing (src/replica/heartbeats.ts). */
+  mayRest = false;
+  /** When this side's announced rest ends. Null if its last heartbeat was an ordinary one. */
+  restUntilMs: number | null = null;
+  /** The rest that the peer's last heartbeat announced. */
+  peerRestMs = 0;
+  /** When this side sent the first ordinary heartbeat after it last heard the peer. */
+  pingedMs = Number.NEGATIVE_INFINITY;
+  /** This side does not rest before this time. */
+  hurriedUntilMs = Number.NEGATIVE_INFINITY;
 
   openedMs: number;
   heardMs: number;
@@ -234,6 +262,16 @@ export class Link {
   /** The dots that this side lacks and expects this peer to deliver. */
   get toCome(): Clock {
     return this.notToCome === null ? this.peer.ahead : this.peer.ahead.minus(this.notToCome);
+  }
+
+  /** Whether the link is parked, and its leaf has every record that it holds. */
+  get isSettled(): boolean {
+    return this.parking !== null && !this.isOwed;
+  }
+
+  /** The part of `dots` that may have changed a record that the peer holds. */
+  related(dots: Clock): Clock {
+    return this.unrelated === null ? dots : dots.minus(this.unrelated);
   }
 
   /** Records the wall clock that the peer reported. */
@@ -322,21 +360,24 @@ export class Link {
    * whole or in part.
    */
   acknowledge(shard: number, upTo: number, refused: boolean, batch: number): void {
-    const advertisedCount = this.unadvertised.intervalCount + (this.#queue.at(-1)?.ack?.told.intervalCount ?? 0);
+    // A parked leaf that heard of unrelated dots would need a round to complete them.
+    const told = this.parking === null ? this.unadvertised : new Clock();
+    const advertisedCount = told.intervalCount + (this.#queue.at(-1)?.ack?.told.intervalCount ?? 0);
     if (advertisedCount > ACK_INTERVALS_MAX) this.sayUnadvertised(shard, batch);
     const last = this.#queue.at(-1);
     const ack = last?.batch === batch ? last.ack : null;
     if (ack !== null && !ack.refused && !refused) {
       ack.upTo = upTo;
       ack.taken = this.taken;
-      ack.told.addAll(this.unadvertised);
+      ack.told.addAll(told);
     } else {
       const number = ++this.#said;
       const { taken } = this;
-      const acknowledgement = { number, taken, shard, upTo, told: this.unadvertised.clone(), refused };
+      const acknowledgement = { number, taken, shard, upTo, told: told.clone(), refused };
       this.#enqueue({ bytes: null, ack: acknowledgement, batch, number, isData: false });
     }
-    this.unadvertised.clear();
+    told.clear();
+    if (this.parking === null) this.isOwed = false;
   }
 
   /** Bytes of records received from the peer that are not yet durable here. */
@@ -347,6 +388,7 @@ export class Link {
   #enqueue(queued: Queued): void {
     this.#queue.push(queued);
     this.#weigh(queued, 1);
+    this.parking?.queued(this);
   }
 
   #weigh({ bytes }: Queued, sign: 1 | -1): void {
@@ -486,9 +528,10 @@ export class Link {
   }
 
   /** Sends a heartbeat. It bypasses the queue and carries the number of the last message sent. */
-  beat(wallMs: number, suspected: readonly string[]): void {
+  beat(wallMs: number, suspected: readonly string[], restMs: number): void {
     const suspects = writeIds(suspected, SUSPECTS_MAX);
-    this.sayNow({ type: 'beat', wallMs: Math.max(0, Math.floor(wallMs)), sent: this.#sent, suspects });
+    const beat = { type: 'beat', wallMs: Math.max(0, Math.floor(wallMs)), sent: this.#sent, suspects } as const;
+    this.sayNow(restMs === 0 ? beat : { ...beat, restMs });
   }
 
   /** Returns false if the number in the peer's heartbeat differs from the number of messages received. */
@@ -507,11 +550,14 @@ export class Link {
 
   /** Advertises the unadvertised dots to the peer, if there are any. */
   sayUnadvertised(shard: number, batch: number, nowMs = this.advertisedMs): void {
+    this.parking?.wake(this);
     if (!this.unadvertised.isEmpty) this.say({ type: 'told', shard, told: this.takeUnadvertised(nowMs) }, batch);
   }
 
   /** Returns the unadvertised dots, encoded, and marks them as advertised. */
   takeUnadvertised(nowMs: number): Uint8Array {
+    this.parking?.wake(this);
+    this.isOwed = false;
     this.advertisedMs = nowMs;
     return this.#take(this.unadvertised);
   }

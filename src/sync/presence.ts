@@ -32,11 +32,14 @@ interface Taken {
 export class Presence {
   readonly #core: Core;
   readonly #effect: (effect: Effect) => void;
+  readonly #linksAt: (path: Path) => Iterable<Link>;
   /** The number of the latest update per author and key, oldest entry first. */
   readonly #known = new Map<string, { readonly number: number; readonly atMs: number }>();
   readonly #taken = new WeakMap<Link, Taken>();
 
-  constructor(core: Core, effect: (effect: Effect) => void) {
+  /** `linksAt` returns the links that may hold a key. */
+  constructor(core: Core, effect: (effect: Effect) => void, linksAt: (path: Path) => Iterable<Link>) {
+    this.#linksAt = linksAt;
     this.#core = core;
     this.#effect = effect;
   }
@@ -51,6 +54,7 @@ export class Presence {
     const path = toByteString(word.path);
     const isMeant = this.#core.isHeldHere(path) && (link.rights?.maySpeakOf(path) ?? true);
     if (!isMeant || !this.#hasRoom(link, word, now)) return this.#core.count('presence: passed over');
+    link.hurriedUntilMs = now.monoMs + this.#core.pace.silenceMs;
     if (!this.#isNew(word, now)) return;
     this.#effect({ type: 'presence', word });
     // Forward it, because some peers are connected only to this member.
@@ -61,9 +65,13 @@ export class Presence {
     const path: Path = toByteString(word.path);
     const author = toByteString(word.author) + path;
     const silentMs = SILENT_BEATS * 1_000 * this.#core.detector.heartbeatS;
-    for (const link of this.#core.links.values())
-      if (link !== source && link.isReady && link.hasRoom && monoMs - link.heardMs < silentMs && link.wants(path))
+    for (const link of this.#linksAt(path)) {
+      if (!link.isReady || !link.wants(path)) continue;
+      // Users see each other, so a dead link must be noticed quickly.
+      link.hurriedUntilMs = monoMs + this.#core.pace.silenceMs;
+      if (link !== source && link.hasRoom && monoMs - link.heardMs < silentMs + link.peerRestMs)
         link.sayPresence(author, word, monoMs);
+    }
   }
 
   #isNew({ path, author, number }: PresenceWord, { monoMs }: Now): boolean {

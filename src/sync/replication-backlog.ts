@@ -25,6 +25,7 @@ export class ReplicationBacklog {
 
   /** Whether the peer has everything that it can get from here. `noted` limits the check to an earlier local clock. */
   arePaid(link: Link, noted?: Clock): boolean {
+    if (link.parking !== null) return link.isSettled;
     const { behind } = link.peer;
     if (behind.isEmpty) return true;
     const lacking = noted === undefined ? behind : behind.intersect(noted);

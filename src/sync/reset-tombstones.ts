@@ -109,6 +109,8 @@ export class ResetTombstones {
   readonly #claims = new Map<Link, Claim[]>();
   /** Reset tombstones that each link was recently asked about. */
   readonly #asked = new Map<Link, Clock>();
+  /** The nodes whose actors the tracked reset tombstones name. Other leaves need not be heard. */
+  readonly #named = new Set<string | null>();
   #sweeps = 0;
   /** Newly heard actors per reset tombstone, not yet reported to other members. */
   readonly #news = new Map<string, { mark: Dot; actors: Set<Actor> }>();
@@ -160,6 +162,7 @@ export class ResetTombstones {
     if (grounds === 'vouched') return;
     const heard = grounds === 'heard' ? this.#waitingFor(mark) : this.#heardOf(mark);
     if (heard === null) return yield { for: 'turn' };
+    if (grounds === 'heard') for (const { actor } of chains) this.#named.add(this.#core.identity.nodeOf(actor));
     for (const { actor } of chains) yield* this.#unheard(actor, heard);
   }
 
@@ -259,6 +262,7 @@ export class ResetTombstones {
   /** Checks which peers' clocks contain which reset tombstones. Call it periodically. */
   listen(): void {
     if (this.#waiting.size >= MARKS_MAX) this.#forgetReplaced();
+    if (this.#waiting.size === 0) this.#named.clear();
     if (this.#waiting.size > 0 || this.#claims.size > 0) this.#hear();
   }
 
@@ -274,6 +278,8 @@ export class ResetTombstones {
       if (!link.isReady || link.info === null) continue;
       this.#settle(link);
       const { node } = link.info;
+      // The clock of a parked link is out of date while it is owed.
+      if (link.parking !== null && (link.isOwed || !this.#named.has(node))) continue;
       const { actor } = link;
       const marks = [...this.#waiting.values()].filter(
         (mark) =>

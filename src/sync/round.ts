@@ -87,7 +87,7 @@ export function beginRound(core: Core, way: Way, target: Clock, changedMax: numb
   const { link, outbox } = way;
   const { engine, identity, role } = core;
   const actors = role === 'leaf' ? [...target.actors()].filter((actor) => identity.isOwn(actor)) : null;
-  const isSlow = isBelow(actors === null ? target : only(target, actors), engine.watermarks);
+  const isSlow = isBelow(actors === null ? link.related(target) : only(target, actors), engine.watermarks);
   if (isSlow) core.count('round: slow');
   const round = new Round(core, way, target, isSlow, changedMax, now);
   core.count('round: begun');
@@ -156,7 +156,8 @@ export class Round {
     this.#changedMax = changedMax;
     const shared = core.assign(link, dotCountOf(target));
     const isMine = shared?.isMine ?? ((actor: Actor): boolean => this.#isMineToDeliver(actor));
-    target.forEach((actor, from, to) => (isMine(actor) ? this.#own : this.#others).add(actor, from, to));
+    const walked = link.related(target);
+    walked.forEach((actor, from, to) => (isMine(actor) ? this.#own : this.#others).add(actor, from, to));
     this.#stallMs = shared?.stallMs ?? 0;
     this.#progressMs = monoMs;
     this.#othersMs = this.#hasOtherPeers() ? this.#whileFrom(monoMs) : monoMs;
@@ -165,7 +166,7 @@ export class Round {
     this.#unlisted = isSlow ? core.engine.clock.minus(link.peer.behind) : null;
     const isRelative = isSlow && core.role === 'member' && link.info?.readsSketches === true;
     this.#whole = isRelative ? { clock: core.engine.clock.clone(), hash: hashBytes(core.engine.clock) } : null;
-    this.#paths = this.#inPathOrder((paths) => paths.isShorter(target));
+    this.#paths = this.#inPathOrder((paths) => paths.isShorter(walked));
     const unlisted = this.#unlisted;
     this.#alivePaths = unlisted === null ? null : this.#inPathOrder((paths) => paths.isShort(unlisted));
     if (this.#paths !== null) core.count('round: by paths');
@@ -192,14 +193,11 @@ export class Round {
   }
 
   #isMineToDeliver(actor: Actor): boolean {
-    if (this.#core.identity.isOwn(actor)) return true;
-    for (const link of this.#core.links.values()) if (link.info?.role === 'leaf' && link.actor === actor) return true;
-    return false;
+    return this.#core.identity.isOwn(actor) || this.#core.isOfLinkedLeaf(actor);
   }
 
   #hasOtherPeers(): boolean {
-    for (const link of this.#core.links.values())
-      if (link !== this.#link && link.isReady && link.info?.role === 'member') return true;
+    for (const link of this.#core.memberLinks) if (link !== this.#link && link.isReady) return true;
     return false;
   }
 

@@ -139,7 +139,12 @@ export class Sender {
       }
       this.#pending.delete(path);
     }
-    if (records.length > 0) this.#outbox.sendRecords(records, now.monoMs, true);
+    if (records.length === 0) return;
+    this.#outbox.sendRecords(records, now.monoMs, true);
+    // If a leaf lacks only unrelated dots besides these, waiting saves nothing, and one acknowledgement covers both.
+    const link = this.#link;
+    if (link.unrelated !== null && this.#refusals === 0 && this.#outbox.dots.contains(link.related(link.peer.behind)))
+      this.#roundMs = now.monoMs;
   }
 
   /** The record's current state was sent, so neither a push nor the round needs to send it again. */
@@ -158,12 +163,14 @@ export class Sender {
   /** Whether a round would have something to send. */
   #isMissingSomething(): boolean {
     const { behind } = this.#link.peer;
+    // A leaf may be slow to acknowledge a push, and a round for each would triple the messages.
+    if (this.#link.rights !== null && this.#outbox.dots.contains(behind)) return false;
     return !behind.isEmpty && (this.#walked.isEmpty || !this.#walked.contains(behind));
   }
 
   #begin(now: Now): void {
     this.#roundMs = Number.POSITIVE_INFINITY;
-    if (!this.#isMissingSomething()) return this.#rest();
+    if (!this.#isMissingSomething()) return this.rest();
     const target = this.#link.peer.behind.minus(this.#walked);
     this.#round = beginRound(this.#core, { link: this.#link, outbox: this.#outbox }, target, this.#changedMax, now);
   }
@@ -220,11 +227,11 @@ export class Sender {
     this.#changedMax = CHANGED_PATHS;
     this.#round = null;
     if (this.#isMissingSomething()) this.#roundMs = this.#later(now);
-    else this.#rest();
+    else this.rest();
   }
 
-  /** The peer has everything that is here. */
-  #rest(): void {
+  /** The peer has everything that it needs from here. */
+  rest(): void {
     this.#roundMs = Number.POSITIVE_INFINITY;
     // Anything that the peer lacks after this is new, so route detection can start.
     this.#link.routes ??= new Map();

@@ -27,7 +27,7 @@ export function assign(core: Core, link: Link, dotCount: number): Assignment | n
   const { identity, pace, forwarding } = core;
   const reaches = (node: string): boolean => forwarding.secondHop?.reaches(link, node) ?? true;
   const senders = [identity.node];
-  for (const { isReady, info } of core.links.values())
+  for (const { isReady, info } of core.memberLinks)
     if (isReady && info?.role === 'member' && info.node !== link.info.node && reaches(info.node))
       senders.push(info.node);
   if (senders.length === 1) return null;

@@ -192,8 +192,8 @@ export class Tombstones {
     if (tombstones.length === 0) return;
     const dots = new Clock();
     for (const { actor, n } of tombstones) dots.add(actor, n);
-    for (const link of this.#core.links.values()) {
-      if (!link.isReady || link.info?.role !== 'member') continue;
+    for (const link of this.#core.memberLinks) {
+      if (!link.isReady) continue;
       link.say({ type: 'ask-stable', shard: this.#core.engine.shard, dots: encodeClock(dots) }, this.#core.batch());
       return;
     }
@@ -251,7 +251,7 @@ export class Tombstones {
    */
   chooseClock(node: string): void {
     let newest: Link | undefined;
-    for (const link of this.#core.links.values())
+    for (const link of this.#core.memberLinks)
       if (link.state === 'ready' && link.info?.node === node && link.id > (newest?.id ?? -1)) newest = link;
     if (newest !== undefined) this.#members.set(node, newest.peer);
   }

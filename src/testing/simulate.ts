@@ -113,6 +113,7 @@ function describe(schedule: Schedule, failure: SimulationFailure, options: Simul
 
 /** Replica code branches that a full run must reach, by their names in `status().counts`. */
 export const BRANCHES: readonly string[] = [
+  'link: parked',
   'round: by paths',
   'round: alive by paths',
   'round: slow',

@@ -45,8 +45,11 @@ import { Responder } from './noise.ts';
 import type { SealSelf } from './seal-dialer.ts';
 import { type Proven, Sealed, type SealedConnection } from './sealed.ts';
 
-/** A higher limit lets a flood use more memory (about 2 kB each). A lower one evicts slow legitimate handshakes. */
-const HALF_OPEN_MAX = 64;
+/**
+ * A higher limit lets a flood use more memory (about 2 kB each). A lower one evicts legitimate handshakes when
+ * thousands of leaves reconnect at once.
+ */
+const HALF_OPEN_MAX = 4_096;
 
 export interface SealListenerOptions {
   readonly key: ClusterKey;
@@ -58,7 +61,7 @@ export interface SealListenerOptions {
   readonly opened: (connection: SealedConnection) => void;
   /** Called with a `HandshakeCode` for each failed handshake, possibly from within `accept` or `close`. */
   readonly refused: (error: HearsayError) => void;
-  /** Default 64. */
+  /** Default 4,096. */
   readonly halfOpenMax?: number | undefined;
   /** Default 20,000. */
   readonly handshakeTimeoutMs?: number | undefined;

@@ -179,6 +179,10 @@ export function attachSyncServer(server: Server, options: SyncServerOptions): Sy
   };
 }
 
+/** What ws reports for status 503, and what that means for a user. A proxy may also send this status. */
+const UNAVAILABLE = 'Unexpected server response: 503';
+const FULL = 'it has too many connections or is unavailable (status 503)';
+
 export interface DialOptions {
   /** The time allowed from name resolution to the end of the WebSocket handshake, in ms. Default: 10,000. */
   readonly handshakeTimeoutMs?: number | undefined;
@@ -203,7 +207,8 @@ export function dialWebSocket(
     if (isOver) return;
     isOver = true;
     clearTimeout(timer);
-    failed(new HearsayError('DialFailed', `Cannot reach ${url}: ${reasonOf(cause) ?? textOf(cause)}.`, { url }, cause));
+    const reason = cause.message === UNAVAILABLE ? FULL : (reasonOf(cause) ?? textOf(cause));
+    failed(new HearsayError('DialFailed', `Cannot reach ${url}: ${reason}.`, { url }, cause));
   };
   const connect = (options: ClientOptions): WebSocket => {
     const socket = new WebSocket(url, SUBPROTOCOL, ca === undefined ? options : { ...options, ca });
@@ -240,6 +245,7 @@ export function dialWebSocket(
 class WsConnection implements Connection {
   readonly remote: string;
   readonly #socket: WebSocket;
+  readonly #stream: Duplex;
   readonly #bufferBytesMax: number;
   readonly #countBadMessage: () => void;
   /** The arguments for `onClose`. Undefined while the connection is open. */
@@ -252,6 +258,7 @@ class WsConnection implements Connection {
   constructor(socket: WebSocket, stream: Duplex, remote: string, bufferBytesMax: number, countBadMessage: () => void) {
     this.remote = remote;
     this.#socket = socket;
+    this.#stream = stream;
     this.#bufferBytesMax = bufferBytesMax;
     this.#countBadMessage = countBadMessage;
     socket.on('message', (data, isBinary) => this.#received(data as Buffer, isBinary));
@@ -276,11 +283,19 @@ class WsConnection implements Connection {
   send(bytes: Uint8Array): void {
     if (this.#end !== undefined) return;
     if (bytes.length > MESSAGE_BYTES_MAX) throw messageTooLong(bytes);
+    if (bytes.length <= GATHERED_BYTES_MAX) this.#gather();
     this.#socket.send(bytes, SEND_OPTIONS);
     if (this.#socket.bufferedAmount <= this.#bufferBytesMax) return;
     this.#end = closed('TooSlow', `the send buffer is full (${this.#socket.bufferedAmount} bytes)`);
     // A close frame would be stuck behind the queued bytes.
     this.#socket.terminate();
+  }
+
+  /** Lets the messages of one synchronous step share a system call, which is most of the cost of a small one. */
+  #gather(): void {
+    if (this.#stream.writableCorked > 0) return;
+    this.#stream.cork();
+    process.nextTick(uncork, this.#stream);
   }
 
   close(code: string, reason: string): void {
@@ -304,6 +319,9 @@ class WsConnection implements Connection {
     this.#end ??= closed(isPeersFault ? 'BadMessage' : 'Lost', error.message);
   }
 }
+
+const GATHERED_BYTES_MAX = 4_096;
+const uncork = (stream: Duplex): void => stream.uncork();
 
 const SEND_OPTIONS = { binary: true, compress: false } as const;
 

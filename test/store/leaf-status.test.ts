@@ -39,6 +39,9 @@ test('is offline since now when a connection is lost and has not ended yet, and 
   const node = {
     status: () => ({ links, members: [], sync: 'in sync' }),
     members: () => [],
+    get hasMember() {
+      return links.length > 0;
+    },
     unsentCount: () => 0,
     cluster: 'c',
     partedMs: undefined,

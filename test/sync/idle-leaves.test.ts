@@ -12,7 +12,7 @@ test('the heartbeats of 100 leaves share a few ticks, cause no further work, and
   world.run(2_000);
   const receive = vi.spyOn(member.replica, 'receive');
   const dueTimes = new Set<number>();
-  const endMs = world.monoMs + 16_000;
+  const endMs = world.monoMs + 50_000;
   while (world.monoMs < endMs) {
     const dueMs = member.replica.nextTickMs();
     dueTimes.add(dueMs);
@@ -20,8 +20,8 @@ test('the heartbeats of 100 leaves share a few ticks, cause no further work, and
     for (const { replica } of world.nodes) replica.tick(world.now());
     world.settle();
   }
-  expect(dueTimes.size).toBeLessThan(16 * 14);
-  expect(receive.mock.results.length).toBeGreaterThan(1_400);
+  expect(dueTimes.size).toBeLessThan(50 * 6);
+  expect(receive.mock.results.length).toBeLessThan(400);
   expect(receive.mock.results.filter(({ value }) => value === true)).toEqual([]);
   expect([member.links.size, member.closed]).toEqual([100, []]);
 });

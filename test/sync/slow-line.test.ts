@@ -156,11 +156,11 @@ describe('a page', () => {
     await within(3, () => hub.register('typed').get() === 1 && [...there.others.values()][0]?.i === 600);
   });
 
-  test('notices a dead line within the silence limit', async () => {
+  test('notices a dead idle line within one rest and the silence limit', async () => {
     const { hub, leaf } = await hubAndLeaf({ bytesPerS: SLOW, roundTripMs: 200 });
     await connect(hub, leaf);
     line.isFrozen = true;
-    await within(16, () => hub.status().links.length === 0 && leaf.status().links.length === 0);
+    await within(41, () => hub.status().links.length === 0 && leaf.status().links.length === 0);
   });
 });
 

@@ -1,0 +1,23 @@
+/** A member at its connection limit refuses a leaf with a reason, and the leaf uses another member. */
+import { expect, onTestFinished, test } from 'vitest';
+import { type OpenOptions, open } from '../../src/index.ts';
+
+async function opened(options: OpenOptions): ReturnType<typeof open> {
+  const store = await open({ storage: 'memory', ...options });
+  onTestFinished(() => store.close());
+  return store;
+}
+
+test('a leaf that a full member refuses reports the reason, and syncs through another member', async () => {
+  const full = await opened({ listen: { port: 0, connectionsMax: 1 } });
+  const first = await opened({ role: 'leaf', join: [full.address as string] });
+  await first.synced();
+  const other = await opened({ listen: { port: 0 } });
+  full.join(other.address as string);
+  await full.register('tea').set('green');
+  const leaf = await opened({ role: 'leaf', join: [full.address as string, other.address as string] });
+  await expect.poll(() => leaf.register('tea').get(), { timeout: 20_000 }).toBe('green');
+  await expect
+    .poll(() => JSON.stringify(leaf.status().peers.targets), { timeout: 20_000 })
+    .toContain('too many connections');
+});
