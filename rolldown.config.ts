@@ -7,10 +7,13 @@
 
 import { fileURLToPath } from 'node:url';
 import { defineConfig } from 'rolldown';
+import { leafOnly } from './bundling/leaf-only.ts';
+import { shorten } from './bundling/shorten.ts';
 
 export default defineConfig({
   input: { index: 'src/browser/index.ts' },
   platform: 'browser',
+  plugins: [leafOnly(), shorten()],
   transform: { target: 'es2022' },
   resolve: {
     alias: {

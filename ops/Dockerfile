@@ -13,6 +13,7 @@ RUN npm ci --ignore-scripts
 COPY tsconfig.json tsconfig.build.json rolldown.config.ts ./
 COPY bench ./bench
 COPY bin ./bin
+COPY bundling ./bundling
 COPY crdts ./crdts
 COPY src ./src
 RUN npm run build && npm prune --omit=dev --ignore-scripts

@@ -2,7 +2,7 @@
  * `hearsay` in a browser. Start with `open`. It exports the same names and types as src/index.ts. Features that a
  * browser cannot support throw `NotInBrowser`.
  */
-/*! hearsay, MIT License; with parts of noble-hashes, (c) 2022 Paul Miller, MIT License: src/browser/LICENSE */
+/*! hearsay, MIT License */
 import { notInBrowser } from './config.ts';
 
 export { HearsayError } from '../../crdts/error.ts';

@@ -2,7 +2,6 @@
  * Opens a store in a browser. It is the same store as in Node, with browser storage and WebSocket connections
  * underneath.
  */
-import { sha256 } from '@noble/hashes/sha2.js';
 import { memoryStorage } from '../storage/memory.ts';
 import type { Config, OpenOptions } from '../node/options.ts';
 import { Store } from '../store/store.ts';
@@ -13,6 +12,7 @@ import { unhex } from '../protocol/terms.ts';
 import { invitedToken, keptToken } from './invitation.ts';
 import { PageNetwork } from './network.ts';
 import { PageStore } from './page-store.ts';
+import { sha256 } from './sha256.ts';
 import type { OpenStore } from './tab-coordinator.ts';
 import type * as Seal from './seal.ts';
 import type { Platform } from '../store/platform.ts';

@@ -3,7 +3,8 @@
  * served over plain HTTP from another machine have no `crypto.subtle`. Random bytes come from `crypto.getRandomValues`,
  * which all pages have.
  *
- * The libraries are bundled into the published package, so users need not install them.
+ * The libraries are bundled into the published package, so users need not install them. HMAC and HKDF are built on
+ * sha256.ts, which every page has already loaded.
  *
  * The library's ready-made X25519 export would pull in Ed25519, which is 7 kB gzipped. So this file builds X25519 from
  * the library's Montgomery ladder (its scalar multiplication) and the constants of RFC 7748. Each handshake runs the
@@ -15,24 +16,37 @@
 import { chacha20poly1305 } from '@noble/ciphers/chacha.js';
 import { equalBytes } from '@noble/ciphers/utils.js';
 import { montgomery } from '@noble/curves/abstract/montgomery.js';
-import { hkdf } from '@noble/hashes/hkdf.js';
-import { hmac } from '@noble/hashes/hmac.js';
-import { sha256 } from '@noble/hashes/sha2.js';
 import { concat } from '../../crdts/bytes.ts';
 import { type Primitives, TAG_BYTES } from '../auth/primitives.ts';
+import { BLOCK_BYTES, sha256 } from './sha256.ts';
 
 const encoder = new TextEncoder();
 
 const randomBytes = (count: number): Uint8Array => crypto.getRandomValues(new Uint8Array(count));
+
+/** RFC 2104, §2. */
+function hmac(key: Uint8Array, bytes: Uint8Array): Uint8Array {
+  const padded = new Uint8Array(BLOCK_BYTES);
+  padded.set(key.length > BLOCK_BYTES ? sha256(key) : key);
+  const hash = (pad: number, text: Uint8Array): Uint8Array => sha256(concat([padded.map((byte) => byte ^ pad), text]));
+  return hash(0x5c, hash(0x36, bytes));
+}
 
 export const browserPrimitives: Primitives = {
   randomBytes,
 
   sha256: (...parts) => sha256(concat(parts)),
 
-  hmac: (key, bytes) => hmac(sha256, key, bytes),
+  hmac,
 
-  hkdf: (secret, salt, label, byteCount) => hkdf(sha256, secret, salt, encoder.encode(label), byteCount),
+  // RFC 5869, §2.2 and §2.3.
+  hkdf(secret, salt, label, byteCount) {
+    const key = hmac(salt, secret);
+    const blocks: Uint8Array[] = [];
+    for (let i = 1; 32 * blocks.length < byteCount; i++)
+      blocks.push(hmac(key, concat([...blocks.slice(-1), encoder.encode(label), Uint8Array.of(i)])));
+    return concat(blocks).slice(0, byteCount);
+  },
 
   keyPair(privateBytes = randomBytes(32)) {
     const secret = privateBytes.slice();
