@@ -15,6 +15,8 @@ import { fileURLToPath } from 'node:url';
 export interface Effort {
   readonly isQuick: boolean;
   readonly rounds: number;
+  /** Sizes from the command line. Each group that reads one has its own default. */
+  readonly sizes: Readonly<Partial<Record<'runs' | 'leaves' | 'records', number>>>;
 }
 
 export type Limit = { readonly atLeast: number } | { readonly atMost: number };
@@ -28,6 +30,8 @@ export interface Row {
   readonly reference?: { readonly name: string; readonly value: number } | undefined;
   /** Absent: for information. */
   readonly limit?: Limit | undefined;
+  /** Why there is no figure. Such a row is never within its limit. */
+  readonly failure?: string | undefined;
 }
 
 /** A part of the bench, such as `writes`. Rows come as they are measured. */
@@ -40,6 +44,7 @@ export const valueOf = ({ ours, reference }: Row): number => (reference === unde
 
 /** null: there is no limit. */
 export function isWithin(row: Row): boolean | null {
+  if (row.failure !== undefined) return false;
   if (row.limit === undefined) return null;
   return 'atLeast' in row.limit ? valueOf(row) >= row.limit.atLeast : valueOf(row) <= row.limit.atMost;
 }
@@ -52,6 +57,30 @@ export function median(numbers: readonly number[]): number {
 }
 
 export type Figures = Readonly<Record<string, number>>;
+
+/** Returns the error instead of throwing it, so that a failure of the product becomes a row (`rowOf`). */
+export const attempt = (measure: () => Promise<Figures>): Promise<Figures | Error> =>
+  measure().catch((error: unknown) => (error instanceof Error ? error : new Error(String(error))));
+
+/** Makes a row from one figure of a measurement, and from the same figure of its reference. */
+export function rowOf(
+  head: Pick<Row, 'name' | 'unit' | 'limit'>,
+  figure: string,
+  ours: Figures | Error,
+  reference?: readonly [name: string, theirs: Figures | Error],
+): Row {
+  const numberOf = (figures: Figures | Error): number =>
+    (figures instanceof Error ? undefined : figures[figure]) ?? Number.NaN;
+  const [name, theirs] = reference ?? [];
+  const failure =
+    ours instanceof Error ? ours.message : theirs instanceof Error ? `${name}: ${theirs.message}` : undefined;
+  return {
+    ...head,
+    ours: numberOf(ours),
+    reference: reference && { name: reference[0], value: numberOf(reference[1]) },
+    failure: failure?.replaceAll(IN_CHILD, '').split('\n')[0],
+  };
+}
 
 /** Takes each measurement `rounds` times, in turns; of every figure the median. */
 export async function inTurns<Name extends string>(
@@ -70,6 +99,8 @@ function medians(all: readonly Figures[]): Figures {
   const keys = Object.keys(all[0] ?? {});
   return Object.fromEntries(keys.map((key) => [key, median(all.map((figures) => figures[key] ?? Number.NaN))]));
 }
+
+const IN_CHILD = 'in a child process: ';
 
 /** They end with the bench, also when that is interrupted. */
 const running = new Set<ChildProcess>();
@@ -98,12 +129,13 @@ export class Child {
   ): Promise<Result> {
     const child = this.#process;
     return new Promise((resolve, reject) => {
+      if (!child.connected) return reject(new Error(`${task.name} was called in a process that has ended`));
       const ended = (code: number | null): void => reject(new Error(`${task.name} ended its process, status ${code}`));
       child.once('exit', ended);
       child.once('message', (answer: { readonly result: Result; readonly error?: string }) => {
         child.off('exit', ended);
         if (answer.error === undefined) resolve(answer.result);
-        else reject(new Error(`in a child process: ${answer.error}`));
+        else reject(new Error(IN_CHILD + answer.error));
       });
       child.send({ name: task.name, args });
     });
@@ -114,6 +146,22 @@ export class Child {
     const ended = new Promise((resolve) => this.#process.once('exit', resolve));
     this.#process.kill('SIGKILL');
     await ended;
+  }
+}
+
+/** Runs `work`, and then ends every process that it has started with `spawn`. */
+export async function withChildren<Result>(
+  work: (spawn: (module: string) => Child) => Promise<Result>,
+): Promise<Result> {
+  const children: Child[] = [];
+  try {
+    return await work((module) => {
+      const child = new Child(module);
+      children.push(child);
+      return child;
+    });
+  } finally {
+    await Promise.all(children.map((child) => child.end()));
   }
 }
 

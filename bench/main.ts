@@ -5,20 +5,24 @@
  *     npm run bench -- --json             one JSON object a line: name, value, unit, limit, ok
  *     npm run bench -- --only writes      one part (several: repeat it); an unknown name lists them
  *     npm run bench -- --quick            small numbers, one round: to see that it runs, not to quote
+ *     npm run bench -- --runs 10000       the size of `age`; likewise --leaves for `leaves`, and --records for `copies`
  *
  * Nothing else should run on the machine meanwhile. The exit status tells whether everything ran, not how fast it was.
  */
 import { constants, cpus, release, type } from 'node:os';
 import { parseArgs } from 'node:util';
 import { actors } from './actors.ts';
+import { age } from './age.ts';
 import { bundle } from './bundle.ts';
 import { catchup } from './catchup.ts';
+import { copies } from './copies.ts';
 import { counters } from './counters.ts';
 import { documents } from './documents.ts';
 import { fetch } from './fetch.ts';
 import type { Effort, Group } from './harness.ts';
 import { inspect } from './inspect.ts';
 import { latency } from './latency.ts';
+import { leaves } from './leaves.ts';
 import { lists } from './lists.ts';
 import { mesh } from './mesh.ts';
 import { opening } from './opening.ts';
@@ -48,6 +52,9 @@ const GROUPS: readonly Group[] = [
   opening,
   scrape,
   actors,
+  age,
+  leaves,
+  copies,
   inspect,
   turns,
   seal,
@@ -67,6 +74,9 @@ const { values: options } = parseArgs({
     json: { type: 'boolean', default: false },
     quick: { type: 'boolean', default: false },
     only: { type: 'string', multiple: true },
+    runs: { type: 'string' },
+    leaves: { type: 'string' },
+    records: { type: 'string' },
   },
 });
 
@@ -75,7 +85,16 @@ for (const signal of ['SIGINT', 'SIGTERM'] as const)
   process.once(signal, () => process.exit(128 + constants.signals[signal]));
 
 const groups = chosen(options.only);
-if (groups.length > 0) await measure(groups, { isQuick: options.quick, rounds: options.quick ? 1 : 5 });
+if (groups.length > 0)
+  await measure(groups, { isQuick: options.quick, rounds: options.quick ? 1 : 5, sizes: sizesOf() });
+
+function sizesOf(): Effort['sizes'] {
+  const given = (['runs', 'leaves', 'records'] as const).filter((name) => options[name] !== undefined);
+  const wrong = given.find((name) => !/^[1-9]\d*$/.test(options[name] ?? ''));
+  if (wrong === undefined) return Object.fromEntries(given.map((name) => [name, Number(options[name])]));
+  process.stderr.write(`--${wrong} must be a positive integer.\n`);
+  return process.exit(2);
+}
 
 function chosen(only: readonly string[] | undefined): readonly Group[] {
   const unknown = only?.find((name) => GROUPS.every((group) => group.name !== name));

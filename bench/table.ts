@@ -11,6 +11,8 @@ export const TABLE_HEAD = line(['item', 'ours', 'reference', 'ratio', 'limit', '
 export function tableLine(row: Row): string {
   const { name, unit, ours, reference, limit } = row;
   const isOk = isWithin(row);
+  if (row.failure !== undefined)
+    return `${line([name, 'failed', '', '', limit === undefined ? '' : limitText(limit), 'NO'])}  ${row.failure}`;
   return line([
     name,
     `${figure(ours)} ${unit}`,
@@ -31,6 +33,7 @@ export function jsonLines(row: Row): string {
       unit: reference === undefined ? unit : `× ${reference.name}`,
       limit: limit === undefined ? null : limitText(limit),
       ok: isWithin(row),
+      ...(row.failure !== undefined && { failure: row.failure }),
     },
   ];
   if (reference !== undefined) {
