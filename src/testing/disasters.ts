@@ -7,7 +7,7 @@
  * expect them at the end.
  */
 import { Clock } from '../../crdts/clock.ts';
-import { clockOn } from './disk-clocks.ts';
+import { clockOn, hasDurable } from './disk-clocks.ts';
 import type { Backup } from './disk.ts';
 import type { Oracle, Rot } from './oracle.ts';
 import type { Processes } from './processes.ts';
@@ -77,6 +77,20 @@ export class Disasters {
     const before = clockOn(node.disk);
     node.disk = this.#processes.makeDisk(node.index);
     this.#wentBack(node, before);
+  }
+
+  /**
+   * Replaces a stopped leaf by a new device with an empty disk. Returns false unless every event of the leaf is durable
+   * on a member. Nothing is lost, so no check is weakened.
+   */
+  depart(node: SimulatedNode): boolean {
+    if (node.role !== 'leaf' || node.core !== null || node.isEphemeral) return false;
+    const members = this.#otherMembers(node);
+    for (const { run, actor, n } of this.#oracle.events()) {
+      if (run.node === node.index && !members.some(({ disk }) => hasDurable(disk, actor, n))) return false;
+    }
+    node.disk = this.#processes.makeDisk(node.index);
+    return true;
   }
 
   #wentBack(node: SimulatedNode, before: Clock): void {

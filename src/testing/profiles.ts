@@ -18,6 +18,11 @@ export interface Profile {
   readonly leaves: readonly [number, number];
   /** Leaves start and stop like web pages. */
   readonly areVisits?: boolean;
+  /**
+   * This many of the leaves are *visitors*, and the steps include `runs` short runs of them (random-schedule.ts). The
+   * other leaves stay connected and are mostly idle.
+   */
+  readonly visitors?: { readonly count: number; readonly runs: number };
   readonly steps: readonly [number, number];
   /** The minimum number of writes and of faults, regardless of the weights. */
   readonly writesMin?: number;
@@ -95,6 +100,37 @@ const NETWORK: Weights<StepName> = {
 };
 const MESSAGES: Weights<StepName> = { lose: 1, repeat: 1, garble: 1, refuse: 2, latency: 1 };
 const DISKS: Weights<StepName> = { 'hold-disk': 2, 'sync-disk': 2, crash: 3, start: 5, stop: 1 };
+
+/** The counter that every visitor adds to. */
+export const VISITS = 'visits';
+
+/** Intervals for long schedules with many nodes, in which `PACE` would spend most of the time on idle timers. */
+export const SLOW_PACE: Pace = { ...PACE, roundDelayMs: 25, checkMs: 5_000, sweepMs: 250, scrubMs: 20_000 };
+
+/** An old store with many devices. It has no fault that loses durable data, because those relax the invariants. */
+const AGED = {
+  members: [2, 3],
+  keys: ['ax', 'bx', VISITS],
+  latencies: [0, 2, 5],
+  operations: { set: 6, unset: 4, add: 4, reset: 1, insert: 2, remove: 2 },
+  does: {
+    ...NETWORK,
+    ...MESSAGES,
+    heal: 8,
+    latency: 0,
+    'hold-disk': 1,
+    'sync-disk': 1,
+    crash: 2,
+    stop: 2,
+    pause: 1,
+    move: 4,
+    session: 12,
+    watch: 16,
+    'quorum-write': 3,
+    'quorum-read': 3,
+  },
+  waits: [5, 20, 60, 150, 400],
+} as const satisfies Partial<Profile>;
 
 export const PROFILES = {
   /** The benchmark profile: 3 replicas, at least 30 operations and at least 8 faults. */
@@ -430,6 +466,10 @@ export const PROFILES = {
     ttl: 0.7,
     waits: [5, 20, 50, 100, 200],
   },
+  /** Thousands of short leaf runs beside hundreds of idle leaves. */
+  aged: { ...AGED, leaves: [220, 220], visitors: { count: 20, runs: 2_000 }, steps: [800, 800] },
+  /** The same at a size that takes about a second. */
+  'aged-small': { ...AGED, leaves: [20, 20], visitors: { count: 4, runs: 100 }, steps: [120, 120] },
 } as const satisfies Record<string, Profile>;
 
 export type ProfileName = keyof typeof PROFILES;
@@ -463,4 +503,6 @@ export const SHARES: Record<ProfileName, number> = {
   verdicts: 0.5,
   lists: 1,
   expiry: 1,
+  aged: 0,
+  'aged-small': 0,
 };

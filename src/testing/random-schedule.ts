@@ -3,7 +3,16 @@
  * to reproduce it.
  */
 import type { Operation } from './operations.ts';
-import { PACES, type Profile, type ProfileName, PROFILES, SHARES, LIVENESS_STATES } from './profiles.ts';
+import {
+  PACES,
+  type Profile,
+  type ProfileName,
+  PROFILES,
+  SHARES,
+  LIVENESS_STATES,
+  SLOW_PACE,
+  VISITS,
+} from './profiles.ts';
 import { Random } from './random.ts';
 import type { Schedule, Setup, Step, StepName } from './schedule.ts';
 
@@ -36,6 +45,9 @@ const FAULT_STEPS: readonly StepName[] = [
 
 const DAY_MS = 86_400_000;
 
+/** Long enough for idle links to back off and for their heartbeats to be due. */
+const IDLE_MS = 70_000;
+
 class Generator {
   readonly #seed: number;
   readonly #name: ProfileName;
@@ -50,7 +62,7 @@ class Generator {
     this.#name = name;
     this.#profile = PROFILES[name];
     this.#random = random;
-    const setup = this.#drawSetup();
+    const setup = this.#withVisitors(this.#drawSetup());
     this.#setup = members === undefined ? setup : { ...setup, members, leaves: [] };
     this.#nodeCount = this.#setup.members + this.#setup.leaves.length;
   }
@@ -81,6 +93,22 @@ class Generator {
     };
   }
 
+  /** Gives each leaf its own prefix. Visitors also hold the shared counter, and some idle leaves a shared key. */
+  #withVisitors(setup: Setup): Setup {
+    const { visitors, keys } = this.#profile;
+    if (visitors === undefined) return setup;
+    const leaves = setup.leaves.map((_, i) => {
+      if (i < visitors.count) return [`u${i}-`, VISITS];
+      return this.#random.chance(0.1) ? [`u${i}-`, this.#random.pick(keys)] : [`u${i}-`];
+    });
+    return { ...setup, leaves, links: 'mesh', redialMs: 50, pace: SLOW_PACE };
+  }
+
+  /** 0 if the caller has asked for a cluster without leaves. */
+  get #visitorCount(): number {
+    return Math.min(this.#profile.visitors?.count ?? 0, this.#setup.leaves.length);
+  }
+
   schedule(): Schedule {
     const { steps, writesMin = 0, faultsMin = 0, does } = this.#profile;
     const count = this.#random.between(...steps);
@@ -97,15 +125,19 @@ class Generator {
       setup: this.#setup,
       steps: [
         ...(this.#profile.opening ?? []),
-        ...drawn.flatMap((name) =>
-          name === 'start' && this.#profile.areVisits === true ? this.#visit() : [this.#step(name)],
-        ),
+        ...drawn.flatMap((name, i) => {
+          if (this.#visitorCount > 0) return [...this.#shortRuns(i, count), ...this.#withRecovery(this.#step(name))];
+          return name === 'start' && this.#profile.areVisits === true ? this.#visit() : [this.#step(name)];
+        }),
       ],
     };
   }
 
   #node(): number {
-    return this.#random.int(this.#nodeCount);
+    if (this.#visitorCount === 0) return this.#random.int(this.#nodeCount);
+    // A uniform choice would nearly always hit an idle leaf.
+    const { members } = this.#setup;
+    return this.#random.int(this.#random.pick([members, members + this.#visitorCount, this.#nodeCount]));
   }
 
   #member(): number {
@@ -114,6 +146,10 @@ class Generator {
 
   #pair(): { from: number; to: number } {
     const from = this.#node();
+    if (this.#visitorCount > 0) {
+      const to = from < this.#setup.members ? this.#node() : this.#memberOf(from);
+      return this.#random.chance(0.5) ? { from, to } : { from: to, to: from };
+    }
     return { from, to: (from + 1 + this.#random.int(Math.max(1, this.#nodeCount - 1))) % this.#nodeCount };
   }
 
@@ -124,6 +160,53 @@ class Generator {
     const ms = this.#random.pick([5, 20, 60, 150]);
     const write: Step = { do: 'write', node, ops: [this.#operation(node)] };
     return [end, { do: 'start', node }, { do: 'move', leaf: node, to: this.#member() }, { do: 'wait', ms }, write];
+  }
+
+  /** The member that a leaf first connects to (run.ts). */
+  #memberOf(leaf: number): number {
+    return leaf % this.#setup.members;
+  }
+
+  /** The visitors' runs that precede step `index` of `count`. Halfway through, the cluster is idle for a while. */
+  #shortRuns(index: number, count: number): Step[] {
+    const runsBefore = (step: number): number => Math.floor((step * (this.#profile.visitors?.runs ?? 0)) / count);
+    const steps: Step[] = index === count >> 1 ? [{ do: 'heal' }, { do: 'wait', ms: IDLE_MS }] : [];
+    for (let run = runsBefore(index); run < runsBefore(index + 1); run++) steps.push(...this.#shortRun(run));
+    return steps;
+  }
+
+  /** A visitor restarts or is replaced by a new device. It writes before it is in sync, so it needs a new actor. */
+  #shortRun(run: number): Step[] {
+    const random = this.#random;
+    const visitor = run % this.#visitorCount;
+    const node = this.#setup.members + visitor;
+    const ops: Operation[] = [
+      { op: 'set', at: `u${visitor}-${run}`, value: ++this.#values },
+      { op: 'add', at: VISITS, amount: 1 },
+    ];
+    return [
+      random.chance(0.1) ? { do: 'crash', node, kept: 0 } : { do: 'stop', node },
+      ...(random.chance(0.5) ? [{ do: 'depart', node } as const] : []),
+      { do: 'start', node },
+      { do: 'write', node, ops },
+      { do: 'move', leaf: node, to: this.#member() },
+      { do: 'wait', ms: random.pick([1, 10, 30, 100]) },
+    ];
+  }
+
+  /** Undoes a fault that would otherwise last: a node starts again and its peers reconnect, or its disk syncs. */
+  #withRecovery(step: Step): Step[] {
+    const wait: Step = { do: 'wait', ms: 100 };
+    if (step.do === 'hold-disk') return [step, wait, { do: 'sync-disk', node: step.node }];
+    if (step.do !== 'crash' && step.do !== 'stop') return [step];
+    const { node } = step;
+    const { members } = this.#setup;
+    const dials = Array.from({ length: this.#nodeCount }, (_, peer): Step[] => {
+      if (peer < members) return node < members && peer !== node ? [{ do: 'connect', a: node, b: peer }] : [];
+      const to = this.#memberOf(peer);
+      return peer === node || to === node ? [{ do: 'move', leaf: peer, to }] : [];
+    });
+    return [step, wait, { do: 'start', node }, ...dials.flat()];
   }
 
   #step(name: StepName): Step {
@@ -224,6 +307,8 @@ class Generator {
       case 'stop':
       case 'hold-disk':
       case 'sync-disk':
+      case 'depart':
+      case 'watch':
         return { do: name, node: this.#node() };
       case 'heal':
       case 'check':
@@ -280,6 +365,9 @@ class Generator {
     // If prefixes can change, writes to keys that the leaf does not hold are dropped when the step runs.
     const interests = does.prefixes === undefined ? (this.#setup.leaves[node - this.#setup.members] ?? null) : null;
     const shared = interests === null ? keys : keys.filter((key) => interests.some((prefix) => key.startsWith(prefix)));
+    // Any member, and the leaf itself, may write under a leaf's own prefix.
+    if (this.#visitorCount > 0 && (shared.length === 0 || random.chance(0.3)))
+      return `${interests?.[0] ?? `u${random.int(this.#setup.leaves.length)}-`}x`;
     let at: string = random.pick(shared);
     if (privateKeys === true && random.chance(0.2)) at = `${at[0]}p${node}`;
     if (fields.length > 0 && random.chance(0.25)) at += `/${random.pick(fields)}`;

@@ -76,8 +76,8 @@ export class Random {
   }
 }
 
-/** Only this many bytes at each end of a long input are hashed. Simulated values never differ only in the middle. */
-const ENDS = 256;
+/** Up to here, every byte of an input is hashed singly. */
+const PLAIN_BYTES = 512;
 
 /**
  * The 128-bit hash of simulated replicas: four lanes of multiply-xorshift, as in MurmurHash3. A cryptographic hash
@@ -88,9 +88,13 @@ export function cheapHash(bytes: Uint8Array): Uint8Array {
   let b = 0x243f6a88;
   let c = 0xb7e15162;
   let d = 0xdeadbeef;
-  const isLong = bytes.length > 2 * ENDS;
-  for (let i = 0; i < bytes.length; i = i + 1 === ENDS && isLong ? bytes.length - ENDS : i + 1) {
+  for (let i = 0; i < bytes.length; i++) {
     const byte = bytes[i] as number;
+    // Large simulated values are one repeated byte. Such a run is hashed as its first byte and its end.
+    if (i >= PLAIN_BYTES) {
+      while (bytes[i + 1] === byte) i++;
+      b ^= i;
+    }
     a = Math.imul(a ^ byte, 0x85ebca6b) + b;
     b = Math.imul(b ^ (a >>> 15), 0xc2b2ae35) + c;
     c = Math.imul(c + byte, 0x27d4eb2f) ^ (d >>> 11);

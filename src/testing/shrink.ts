@@ -12,9 +12,15 @@ export type StillFails = (schedule: Schedule) => boolean;
 
 /** This many runs take a few seconds. */
 const TRIES_MAX = 4_000;
+/** A long schedule gets fewer runs: at most this many steps in total, because one run may take a minute. */
+const STEPS_MAX = 200_000;
+/** Schedules up to this length get all of `TRIES_MAX`. */
+const STEPS_FEW = 1_000;
+
+const triesFor = ({ steps: { length } }: Schedule): number => (length <= STEPS_FEW ? TRIES_MAX : STEPS_MAX / length);
 
 /** Returns the smallest failing schedule found within `triesMax` runs. */
-export function shrink(schedule: Schedule, stillFails: StillFails, triesMax = TRIES_MAX): Schedule {
+export function shrink(schedule: Schedule, stillFails: StillFails, triesMax = triesFor(schedule)): Schedule {
   let tries = 0;
   const fails: StillFails = (candidate) => tries++ < triesMax && stillFails(candidate);
   let best = schedule;

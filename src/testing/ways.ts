@@ -24,8 +24,8 @@ interface Trap {
   index: number;
 }
 
-/** Encodes a pair of nodes as one number. It is unique only for node numbers below 64. */
-const wayOf = (from: number, to: number): number => 64 * from + to;
+/** Encodes a pair of nodes as one number. It is unique for node numbers below 65,536. */
+const wayOf = (from: number, to: number): number => 2 ** 16 * from + to;
 
 export class Ways {
   readonly #network: Network;

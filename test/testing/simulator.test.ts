@@ -47,13 +47,17 @@ describe('random schedules', () => {
     if (isThorough) expect(missingFrom(report)).toEqual([]);
   });
 
-  test.each(PROFILE_NAMES)('of profile %s are the same for the same seed', (profile) => {
-    const schedule = randomSchedule(7, profile);
-    expect(randomSchedule(7, profile)).toEqual(schedule);
-    const first = runSchedule(schedule);
-    const again = runSchedule(parseSchedule(formatSchedule(schedule)));
-    expect(again).toEqual(first);
-  });
+  // aged.test.ts has the long profiles.
+  test.each(PROFILE_NAMES.filter((name) => !name.startsWith('aged')))(
+    'of profile %s are the same for the same seed',
+    (profile) => {
+      const schedule = randomSchedule(7, profile);
+      expect(randomSchedule(7, profile)).toEqual(schedule);
+      const first = runSchedule(schedule);
+      const again = runSchedule(parseSchedule(formatSchedule(schedule)));
+      expect(again).toEqual(first);
+    },
+  );
 });
 
 describe('the simulator itself', () => {
