@@ -2,6 +2,7 @@
  * How `npm run build:browser` makes dist/browser, which the package has for web pages and a node serves to them.
  *
  * All that a page loads at once is one file: names need not be the same in several, and what is compressed together is smaller.
+ * The plugins in bundling/ remove what only a member runs, and shorten internal names.
  * test/project/bundle-size.test.ts holds its size. What is imported dynamically has files of its own.
  */
 
@@ -14,6 +15,8 @@ export default defineConfig({
   input: { index: 'src/browser/index.ts' },
   platform: 'browser',
   plugins: [leafOnly(), shorten()],
+  // The plugins take about 2 s, which is nearly all of this build.
+  checks: { bundlerTimings: false },
   transform: { target: 'es2022' },
   resolve: {
     alias: {

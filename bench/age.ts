@@ -89,7 +89,7 @@ async function measure(dir: string, runs: number, repeats: number, rounds: numbe
       await leaf.call(sync);
     };
     const reader = spawn(AGE);
-    return {
+    const withReader = {
       opening,
       cursor: await attempt(() => member.call(cursorSize)),
       token: await attempt(() => member.call(tokenSize)),
@@ -101,7 +101,11 @@ async function measure(dir: string, runs: number, repeats: number, rounds: numbe
           await reader.call(nextEvent);
         });
       }),
-      resume: await attempt(() => reader.call(resumeOverHttp, address)).finally(() => reader.end()),
+      resume: await attempt(() => reader.call(resumeOverHttp, address)),
+    };
+    // A client that stayed connected would add to the traffic of the next measurements.
+    await reader.end();
+    const withLeaf = {
       firstSync: await attempt(async () => ({ bytes: (await usedDuring(member, connect)).bytes })),
       write: await attempt(() => costOf(member, leaf, repeats, (i) => leaf.call(writeAndSync, i))),
       reconnect: await attempt(async () => {
@@ -110,7 +114,12 @@ async function measure(dir: string, runs: number, repeats: number, rounds: numbe
           await member.call(write, `others/${i}`, i);
         };
         return costOf(member, null, Math.ceil(repeats / 10), connect, away);
-      }).finally(() => leaf.end()),
+      }),
+    };
+    await leaf.end();
+    return {
+      ...withReader,
+      ...withLeaf,
       addition: await attempt(() =>
         withChildren(async (spawn) => {
           const adder = spawn(AGE);

@@ -468,7 +468,7 @@ export const PROFILES = {
   },
   /** Thousands of short leaf runs beside hundreds of idle leaves. */
   aged: { ...AGED, leaves: [220, 220], visitors: { count: 20, runs: 2_000 }, steps: [800, 800] },
-  /** The same at a size that takes about a second. */
+  /** The same at a size that takes a few seconds. */
   'aged-small': { ...AGED, leaves: [20, 20], visitors: { count: 4, runs: 100 }, steps: [120, 120] },
 } as const satisfies Record<string, Profile>;
 

@@ -43,6 +43,9 @@ const FAULT_STEPS: readonly StepName[] = [
   'skew',
 ];
 
+/** A profile with visitors is long only for their sake. */
+const STEPS_WITHOUT_VISITORS = 80;
+
 const DAY_MS = 86_400_000;
 
 /** Long enough for idle links to back off and for their heartbeats to be due. */
@@ -111,7 +114,8 @@ class Generator {
 
   schedule(): Schedule {
     const { steps, writesMin = 0, faultsMin = 0, does } = this.#profile;
-    const count = this.#random.between(...steps);
+    const isWithoutVisitors = this.#profile.visitors !== undefined && this.#visitorCount === 0;
+    const count = isWithoutVisitors ? STEPS_WITHOUT_VISITORS : this.#random.between(...steps);
     const drawn = Array.from({ length: count }, (_, i): StepName => {
       // Spread the required writes and faults evenly over the schedule.
       if ((i * writesMin) % count < writesMin) return 'write';
