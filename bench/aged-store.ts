@@ -16,7 +16,7 @@ import type { OrderedStore } from '../crdts/store.ts';
 import { addToCounter } from '../crdts/types/counter.ts';
 import { decodeValue, encodeValue, setRegister } from '../crdts/types/register.ts';
 import type { Value } from '../crdts/value.ts';
-import { pathOfNode } from '../src/cluster/identity.ts';
+import { pathOfNode } from '../src/cluster/node-record.ts';
 import { open, type Role } from '../src/index.ts';
 import { now } from '../src/node/node.ts';
 import { memberParts } from '../src/replica/member-parts.ts';

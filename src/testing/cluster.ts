@@ -348,6 +348,8 @@ export class Cluster {
   /** Closes all connections of a process that has ended, and drops its pending client requests. */
   #ended(node: SimulatedNode): void {
     this.clients.ended(node);
+    // A schedule may have thousands of runs, so the limit applies between the ends of two processes.
+    this.#happenings = 0;
     for (const { ends } of this.network.connections) {
       for (const end of ends) if (end.node === node.index) this.network.close(end, this.nowMs);
     }

@@ -18,6 +18,7 @@ import { createReplica } from './replica-maker.ts';
 import type { MessageType, Schedule, Step } from './schedule.ts';
 import type { SimulatedNode } from './simulated-node.ts';
 import { type Tampering, tampered } from './tampering.ts';
+import { resumeWatch } from './watchers.ts';
 import { readFrame } from './wire.ts';
 
 /** The maximum number of processes, including clones. More find no new bugs, and a full mesh of them is slow. */
@@ -236,6 +237,10 @@ function takeAt(cluster: Cluster, step: MachineStep, node: SimulatedNode): boole
     case 'wipe':
       cluster.disasters.restore(node, new Map());
       return true;
+    case 'depart':
+      return cluster.disasters.depart(node);
+    case 'watch':
+      return resumeWatch(cluster, node);
     case 'rot':
       return cluster.disasters.rot(node, step.index, step.whole ? 'whole' : step.garbled === true ? 'garbled' : 'row');
     case 'age':
@@ -449,6 +454,10 @@ function describeNodeStep(step: MachineStep, name: string): string {
       return `the directory of ${name} is cloned and the copy is started`;
     case 'wipe':
       return `${name} loses its disk and restarts empty`;
+    case 'depart':
+      return `${name} is gone for good, and a new device takes its place`;
+    case 'watch':
+      return `a watch resumes on ${name}`;
     case 'rot':
       return `the disk of ${name} ${step.whole ? 'loses a record without a trace' : step.garbled ? 'corrupts a record' : 'loses a record'}`;
     case 'age':

@@ -113,6 +113,10 @@ export type Step =
   | ({ readonly do: 'clone' } & OfNode)
   /** The node loses its disk and restarts empty. */
   | ({ readonly do: 'wipe' } & OfNode)
+  /** A stopped leaf is gone for good, and a new device takes its number. Does nothing while it has unsent writes. */
+  | ({ readonly do: 'depart' } & OfNode)
+  /** A watch resumes from its cursor on this node. */
+  | ({ readonly do: 'watch' } & OfNode)
   /**
    * Simulates bit rot in one record of a stopped node. By default only the row is lost. With `whole`, all derived data
    * is lost too. With `garbled`, the row's bytes become garbage.
@@ -194,6 +198,8 @@ export const STEP_NAMES = Object.keys({
   restore: 0,
   clone: 0,
   wipe: 0,
+  depart: 0,
+  watch: 0,
   rot: 0,
   age: 0,
   skew: 0,
