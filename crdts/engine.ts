@@ -544,7 +544,7 @@ export class Engine extends Records {
     let keptCount = 0;
     for (const [path] of page) {
       const row = this.readOf(path, []);
-      if (row.entries.length === 0 && this.ownCausalContextOf(row) !== null) {
+      if (row.entries.length === 0 && this.#unpruned(row.causalContext) !== null) {
         keptCount++;
         continue;
       }

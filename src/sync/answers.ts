@@ -25,7 +25,7 @@ import { documentsAt } from '../../crdts/chunk-path.ts';
 import { Clock } from '../../crdts/clock.ts';
 import { HearsayError } from '../../crdts/error.ts';
 import { type Path, PATH_BYTES_MAX } from '../../crdts/path.ts';
-import type { Row, SentRecord } from '../../crdts/record.ts';
+import { NO_BYTES, type Row, type SentRecord } from '../../crdts/record.ts';
 import type { Fetch } from '../protocol/messages.ts';
 import type { Core } from './core.ts';
 import { isBelow } from './watermarks.ts';
@@ -132,7 +132,7 @@ export class Answers {
     // since would otherwise stay live there.
     const scope = alive === null ? null : engine.clock.minus(behind);
     scope?.addAll(this.#outbox.dots);
-    const seen = encodeClock(behind);
+    const seen = scope === null ? NO_BYTES : encodeClock(behind);
     if (records.length > 0) this.#outbox.sendRecords(records, nowMs);
     if (scope !== null && alive !== null) this.#sendAlive(start, answer.at, scope, scope.intersect(alive), seen);
     return count;

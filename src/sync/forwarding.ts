@@ -61,9 +61,10 @@ export class Forwarding {
 
   /** Records that a round had to deliver another node's event to the peer. */
   missed({ routes }: Link, actor: Actor, nowMs: number): void {
+    if (routes === null) return;
     const node = this.#identity.nodeOf(actor);
-    if (node === null || (routes?.get(node)?.untilMs ?? 0) > nowMs) return;
-    routes?.set(node, { isNeeded: true, untilMs: nowMs + NEEDED_MS });
+    if (node === null || (routes.get(node)?.untilMs ?? 0) > nowMs) return;
+    routes.set(node, { isNeeded: true, untilMs: nowMs + NEEDED_MS });
   }
 
   /** Records that the peer advertised `dots`. Those that are still `inFlight` from here reached it by another route. */

@@ -28,6 +28,7 @@ import type { Now } from '../protocol/terms.ts';
 import { Writer } from '../../crdts/bytes.ts';
 import { Clock, dotCountOf } from '../../crdts/clock.ts';
 import type { Actor, Dot } from '../../crdts/dot.ts';
+import type { HeldDot } from '../../crdts/engine.ts';
 import { hashBytes } from '../../crdts/hashed-clock.ts';
 import { type Path, SYSTEM } from '../../crdts/path.ts';
 import { NO_BYTES, type Row, type SentRecord } from '../../crdts/record.ts';
@@ -147,6 +148,11 @@ export class Round {
   #looksLeft = 0;
   /** Dots read per step. It shrinks for large records, because dots that do not fit the frame must be read again. */
   #walkDots = WALK_DOTS;
+  /**
+   * A dot whose record did not fit the last frame. It starts the next one. Otherwise a large counter would be read again
+   * for each of its dots, and never fit.
+   */
+  #deferred: Dot | null = null;
 
   constructor(core: Core, { link, outbox }: Way, target: Clock, isSlow: boolean, changedMax: number, { monoMs }: Now) {
     this.target = target;
@@ -254,7 +260,8 @@ export class Round {
     if (!own.isEmpty || (!others.isEmpty && now.monoMs < this.#othersMs)) return 'walking';
     // Skip the dots that other nodes have delivered. For such a path, the peer either has every dot that it held at the
     // start, or another of those dots is still to be walked.
-    others.removeAll(others.minus(this.#link.peer.behind));
+    // Doing so at every step would take quadratic time in a long walk, which skips those paths anyway.
+    if (!this.#isTakingOver || !others.isLarge) others.removeAll(others.minus(this.#link.peer.behind));
     if (this.#areOthersDelivering(now)) return 'walking';
     while (!others.isEmpty && this.#mayGoOn) this.#walkSome(others, now);
     if (!others.isEmpty) return 'walking';
@@ -298,7 +305,7 @@ export class Round {
     const visited = new Set<Path>();
     let bytes = 0;
     while (!remaining.isEmpty && bytes < this.#link.recordsBytes && this.#looksLeft > 0) {
-      const found = engine.walk(remaining, this.#walkDots);
+      const found = this.#takeDeferred(remaining) ?? engine.walk(remaining, this.#walkDots);
       this.#looksLeft -= found.length;
       for (const { actor, n, path } of found) {
         if (visited.has(path)) continue;
@@ -323,6 +330,7 @@ export class Round {
         bytes += sizeOf(record);
         if (bytes > this.#link.recordsBytes && records.length > 0) {
           remaining.add(actor, n);
+          this.#deferred = { actor, n };
           continue;
         }
         visited.add(path);
@@ -337,6 +345,15 @@ export class Round {
     const isFull = bytes >= this.#link.recordsBytes;
     this.#walkDots = isFull ? Math.min(visited.size + 1, WALK_DOTS) : WALK_DOTS;
     if (records.length > 0) this.#outbox.sendRecords(records, now.monoMs);
+  }
+
+  #takeDeferred(remaining: Clock): HeldDot[] | null {
+    const dot = this.#deferred;
+    this.#deferred = null;
+    const path = dot !== null && remaining.has(dot.actor, dot.n) ? this.#core.engine.pathOf(dot.actor, dot.n) : null;
+    if (dot === null || path === null) return null;
+    remaining.remove(dot.actor, dot.n);
+    return [{ ...dot, path }];
   }
 
   /** Like `#walkSome`, but in path order. Dots that remain after the scan are at no path that the peer may read. */

@@ -11,7 +11,7 @@ import type { Clock } from '../../crdts/clock.ts';
 
 /** Whether some dot of `missing` may have been a tombstone that was dropped. */
 export function isBelow(missing: Clock, watermarks: Clock): boolean {
-  for (const actor of missing.actors()) {
+  for (const actor of (watermarks.actorCount < missing.actorCount ? watermarks : missing).actors()) {
     const first = missing.firstRun(actor, 0);
     if (first !== null && first.from <= watermarks.max(actor)) return true;
   }
