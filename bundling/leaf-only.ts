@@ -12,13 +12,18 @@ import { type Node, parse, type Replacement, replaced, walk } from './syntax.ts'
 const MODULES = /[\\/]src[\\/](cluster|sync|repair|quorum|replica|node|store)[\\/]/;
 
 /** The objects whose `role` is that of this node. The role of a peer is in `link.info` or in a table entry. */
-const HAS_OWN_ROLE = /^(core|this\.#(core|config|options|parts))$/;
+const HAS_OWN_ROLE = /^(core|options|this\.#(core|config|options|parts))$/;
 
 /** By file name, the fields that stay null without `memberParts`. Only a member gives a link the `rights` of a leaf. */
 const NULL_FIELDS: Readonly<Record<string, readonly string[]>> = {
-  'link.ts': ['this.rights'],
+  'link.ts': ['this.rights', 'this.parking'],
   'liveness.ts': ['this.#detector'],
-  'replica.ts': ['this.#memberParts', 'this.#writerIds'],
+  'forwarding.ts': ['this.secondHop'],
+  'links.ts': ['this.parking'],
+  'receiver.ts': ['this.#leafTrust'],
+  'replica.ts': ['this.#memberParts', 'this.#writerIds', 'this.#baseMaker', 'this.#links.parking', 'this.wallClock'],
+  'round.ts': ['this.#paths', 'this.#alivePaths', 'this.#whole'],
+  'sender.ts': ['this.answers'],
 };
 
 export function leafOnly(): Plugin {
@@ -30,7 +35,7 @@ export function leafOnly(): Plugin {
 
 export function asLeaf(fileName: string, code: string): string {
   const textOf = ({ start, end }: Node): string => code.slice(start, end);
-  const nullFields = ['link.rights', ...(NULL_FIELDS[basename(fileName)] ?? [])];
+  const nullFields = ['link.rights', 'link.parking', 'peer.link.parking', ...(NULL_FIELDS[basename(fileName)] ?? [])];
   const replacements: Replacement[] = [];
   const replace = ({ start, end }: Node, text: string): false => {
     replacements.push({ start, end, text });

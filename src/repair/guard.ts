@@ -186,6 +186,7 @@ export class Guard {
     const isScrubDue = isTime && !this.#putOffScrub();
     if (isScrubDue) this.#pass ??= this.#newPass(null);
     if (this.#pass !== null && (isScrubDue || this.#pass.buckets !== null)) this.#readSome(this.#pass);
+    if (this.#core.role === 'leaf') return;
     const copying = this.#copying[0];
     if (copying !== undefined && this.#senderOf(copying.link).hasRoom) this.#copySome(copying);
   }
@@ -238,7 +239,7 @@ export class Guard {
   #finish({ buckets }: Pass): void {
     this.#pass = null;
     this.#core.count('scrub: all records read');
-    if (buckets !== null) this.#compare(buckets);
+    if (this.#core.role === 'member' && buckets !== null) this.#compare(buckets);
   }
 
   // ---------------------------------------------------------------- lost events

@@ -151,6 +151,7 @@ export class Contents {
       return this.#parts.hangUp(link, 'ClocksDiffer', 'The clocks differ unexpectedly. Comparing again.');
     }
     const isComparable =
+      this.#core.role === 'member' &&
       check.fingerprint.length > 0 &&
       !isLeaf(link) &&
       this.#isComparable &&

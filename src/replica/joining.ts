@@ -281,7 +281,7 @@ export class ClusterState {
 
   /** Acts on pending changes. It is cheap if there are none. */
   advance(): void {
-    if (this.#isLeaving) this.#goOn();
+    if (this.#core.role === 'member' && this.#isLeaving) this.#goOn();
     if (!this.#hasCaughtUpAsKnown) this.#lookAround();
     if (!this.#isTableChanged) return;
     this.#isTableChanged = false;

@@ -686,6 +686,7 @@ export class Replica implements ReplicaCore {
         return this.#tombstones.onStable(link, message.dots);
       case 'buckets':
         checkIsMember(link);
+        if (this.#core.role === 'leaf') return;
         return this.#contents.guard.buckets(link, message.sums, message.isAnswer);
       case 'fetch':
         if (!link.isReady) throw new HearsayError('AskExpected', 'A request arrived before clocks were compared.');
