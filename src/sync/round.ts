@@ -318,7 +318,8 @@ export class Round {
           remaining.add(actor, n);
           continue;
         }
-        const row = this.#outbox.needed(engine.rowOf({ actor, n, path }));
+        const whole = engine.rowOf({ actor, n, path });
+        const row = this.#outbox.needed(whole);
         // ⚑ skip-known: unless it changed ahead of the walk, the record holds at least all dots that it held when the
         // round began.
         if (!this.#changed.has(path) && row.entries.every((entry) => this.#outbox.willHave(entry))) {
@@ -328,7 +329,8 @@ export class Round {
         }
         const record = this.#outbox.recordOf(path, row);
         bytes += sizeOf(record);
-        if (bytes > this.#link.recordsBytes && records.length > 0) {
+        // A large counter is never put off: nearly every actor leads to it, so it would cut every frame short.
+        if (bytes > this.#link.recordsBytes && records.length > 0 && whole.liveOf === undefined) {
           remaining.add(actor, n);
           this.#deferred = { actor, n };
           continue;
@@ -377,11 +379,11 @@ export class Round {
     const records: SentRecord[] = [];
     let bytes = 0;
     for (const path of this.#changed) {
-      const row = this.#core.engine.read(path);
+      const row = this.#outbox.needed(this.#core.engine.read(path));
       const record = this.#outbox.recordOf(path, row);
       bytes += sizeOf(record);
       if (bytes > this.#link.recordsBytes && records.length > 0) break;
-      if (row.head === undefined && row.entries.length === 0) this.#core.count('round: empty record sent');
+      if (row.entries.length === 0) this.#core.count('round: empty record sent');
       records.push(record);
     }
     this.#outbox.sendRecords(records, now.monoMs);

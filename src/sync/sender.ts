@@ -130,8 +130,8 @@ export class Sender {
     let bytes = 0;
     for (const path of this.#pending) {
       // Check again: paths queued before the peer's hello were not filtered by its prefixes.
-      const row = this.#link.wants(path) ? this.#outbox.needed(this.#core.engine.read(path)) : EMPTY_ROW;
-      if (row.entries.some((entry) => !this.#outbox.willHave(entry))) {
+      const row = this.#link.wants(path) ? this.#core.engine.read(path) : EMPTY_ROW;
+      if (this.#outbox.needed(row).entries.some((entry) => !this.#outbox.willHave(entry))) {
         const record = this.#outbox.recordOf(path, row);
         bytes += sizeOf(record);
         if (bytes > this.#link.recordsBytes && records.length > 0) break;

@@ -483,7 +483,7 @@ export const MUTANTS: readonly Mutant[] = [
     patches: [
       patch(
         'src/inspect/verify.ts',
-        "    if (row !== null && entryOf(row, dot) === undefined) this.#found('record-missing', path, dot);\n",
+        "    if (this.#engine.storedEntry(path, dot) === undefined) this.#found('record-missing', path, dot);\n",
         '',
       ),
     ],
