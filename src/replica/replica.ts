@@ -60,6 +60,7 @@ import { Heartbeats } from './heartbeats.ts';
 import { Holding } from './holding.ts';
 import { ClusterState } from './joining.ts';
 import { checkIsMember, Leaves } from './leaves.ts';
+import { LinkTimers } from './link-timers.ts';
 import { Links } from './links.ts';
 import { type Expected, Meeting } from './meeting.ts';
 import type { MemberParts } from './member-parts.ts';
@@ -85,9 +86,6 @@ const PACE: Pace = {
   scrubMs: 1_000,
 };
 
-/** The interval of the timer that a crowd of links to leaves shares (`Links.isCrowded`). */
-const CROWD_TICK_MS = 25;
-
 export class Replica implements ReplicaCore {
   readonly bases: ClockBases;
   readonly engine: Engine;
@@ -110,6 +108,7 @@ export class Replica implements ReplicaCore {
   readonly #holding: Holding;
   readonly #journal: Journal;
   readonly #leaves: Leaves;
+  readonly #linkTimers: LinkTimers;
   readonly #meeting: Meeting;
   readonly #memberParts: MemberParts | null;
   readonly #ownEvents: OwnEvents;
@@ -133,9 +132,6 @@ export class Replica implements ReplicaCore {
   #now: Now;
   /** When the next sweep is due: tombstones, clone detection and other periodic work. */
   #sweepMs: number;
-  #tickedMs = Number.NEGATIVE_INFINITY;
-  /** Some links were left out of the last `#advance`. */
-  #isAdvanceDue = false;
   #isClosed = false;
 
   constructor(options: ReplicaOptions) {
@@ -270,6 +266,16 @@ export class Replica implements ReplicaCore {
       effect,
       met: (link, hello) => this.#onMet(link, hello),
       parted: (link) => this.disconnect(link.id, this.#now),
+    });
+    this.#linkTimers = new LinkTimers({
+      core: this.#core,
+      links: this.#links,
+      comparing: this.#comparing,
+      contents: this.#contents,
+      heartbeats: this.#heartbeats,
+      holding: this.#holding,
+      leaves: this.#leaves,
+      hangUp,
     });
     this.#requests = new Requests({
       core: this.#core,
@@ -420,7 +426,7 @@ export class Replica implements ReplicaCore {
     this.#leaves.advance();
     this.#liveness.advance(now);
     const isSilent = this.#cluster.isSilent;
-    this.#isAdvanceDue = only !== undefined;
+    this.#linkTimers.isAdvanceDue = only !== undefined;
     if (only !== undefined) this.#advanceLink(only, isSilent, now);
     else {
       for (const peer of this.#links.awake) this.#advanceLink(peer, isSilent, now);
@@ -802,9 +808,7 @@ export class Replica implements ReplicaCore {
     if (this.#isClosed) return;
     this.#enter(now);
     this.#liveness.tick(now);
-    this.#tickedMs = now.monoMs;
-    this.#links.parking?.tick(now, (peer) => this.#tickLink(peer, now));
-    for (const peer of [...this.#links.awake]) this.#tickLink(peer, now);
+    this.#linkTimers.tick(now);
     this.#requests.tick(now);
     if (this.removals.isDue(this.#batches.aheadCount)) this.removals.advance();
     try {
@@ -832,49 +836,17 @@ export class Replica implements ReplicaCore {
     this.engine.prune();
   }
 
-  #tickLink(peer: Peer, now: Now): void {
-    const { link } = peer;
-    if (this.#leaves.endExpired(link, now.wallMs)) return;
-    const dueMs = now.monoMs - this.#links.graceMs(link);
-    if (dueMs >= this.#heartbeats.silentMs(link))
-      return this.#meeting.hangUp(link, 'Silence', 'The peer was silent for too long.');
-    if (!link.isReady && dueMs >= link.readyByMs(this.#core.pace.silenceMs)) {
-      return this.#meeting.hangUp(link, 'Silence', 'The peer did not compare clocks in time.');
-    }
-    if (now.monoMs < link.hurriedUntilMs) this.#heartbeats.advance(peer, now.monoMs);
-    this.#heartbeats.tick(peer, now);
-    if (!link.isReady || link.parking !== null) return;
-    if (this.#mayAdvertise(link)) this.#comparing.tick(link, now);
-    this.#contents.tick(peer, now);
-  }
-
-  #mayAdvertise(link: Link): boolean {
-    return this.#links.parking?.mayAdvertise(link, this.#now.monoMs) ?? true;
-  }
-
   nextTickMs(): number {
     if (this.#isClosed) return Number.POSITIVE_INFINITY;
     const { aheadCount } = this.#batches;
     if (this.removals.isDue(aheadCount) || this.#holding.isDue(aheadCount)) return this.#now.monoMs;
-    const isSilent = this.#cluster.isSilent;
-    let next = Math.min(
+    return Math.min(
       this.#sweepMs,
       this.#contents.guard.nextMs(this.#now),
       this.#requests.nextMs(),
       this.#liveness.nextMs(),
-      this.#links.parking?.nextMs() ?? Number.POSITIVE_INFINITY,
+      this.#linkTimers.nextMs(this.#now),
     );
-    const { awake, isCrowded, members } = this.#links;
-    if (isCrowded || this.#isAdvanceDue) next = Math.min(next, this.#tickedMs + CROWD_TICK_MS);
-    const peers = isCrowded ? Array.from(members, ({ id }) => this.#links.get(id) as Peer) : awake;
-    for (const { link, sender } of peers) {
-      next = Math.min(next, link.bytesSent > 0 ? link.beatMs : next, this.#heartbeats.silentMs(link));
-      const isMute = this.#holding.isMute(link, this.#now);
-      if (!isSilent) next = Math.min(next, isMute ? this.#holding.muteUntilMs(link) : sender.nextMs());
-      if (link.isReady)
-        next = Math.min(next, link.checkMs, this.#mayAdvertise(link) ? this.#comparing.nextMs(link) : next);
-    }
-    return next;
   }
 
   share(word: PresenceWord, now: Now): void {
