@@ -37,7 +37,7 @@ const bucketOf = (actor: Actor): number => actor.charCodeAt(0) % BUCKETS;
 
 /** Returns a tally or a hash for each bucket. An empty digest requests the whole clock. */
 export function digestOf(clock: Clock, readsSketches: boolean): Uint8Array {
-  if (clock.actorCount <= (readsSketches ? 2 * SPARE_CELLS : ENTRIES_WITHOUT_DIGEST)) return new Uint8Array(0);
+  if (clock.actorCount <= (readsSketches ? 3 * SPARE_CELLS : ENTRIES_WITHOUT_DIGEST)) return new Uint8Array(0);
   return readsSketches ? tallyOf(clock) : hashes(clock);
 }
 
@@ -45,7 +45,8 @@ export function digestOf(clock: Clock, readsSketches: boolean): Uint8Array {
 export function sketchFor(clock: Clock, digest: Uint8Array, retries: number): Uint8Array | null {
   if (digest.length !== TALLY_BYTES) return null;
   const cellCount = Math.ceil(CELLS_PER_DIFFERENCE * estimateDifference(clock, digest) + SPARE_CELLS) * 2 ** retries;
-  const isShorter = CELL_BYTES * cellCount < ENTRY_BYTES * clock.actorCount;
+  // Saving less than half is not worth the risk of a reconnect.
+  const isShorter = 2 * CELL_BYTES * cellCount < ENTRY_BYTES * clock.actorCount;
   return isShorter && cellCount <= SKETCH_CELLS_MAX ? sketchOf(clock, cellCount) : null;
 }
 

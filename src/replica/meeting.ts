@@ -227,7 +227,7 @@ export class Meeting {
   #isKept(link: Link, { node, nonce }: PeerInfo, now: Now): boolean {
     const isDialer = this.#dialled.has(link);
     const isMineTheLesser = this.#core.identity.node < node;
-    for (const other of [...this.#core.links.values()]) {
+    for (const other of this.#core.links.values()) {
       if (other === link || other.info?.node !== node || other.info.nonce !== nonce) continue;
       const isNewerBetter =
         isDialer === this.#dialled.has(other) ||

@@ -71,7 +71,7 @@ describe('[VERIFY] a store', () => {
   test('whose disk has spoilt records: it names them; a member sends them again, and nothing else changes', async () => {
     const [dirA, dirB] = [temporaryDir(), temporaryDir()];
     const listen = { port: 0 };
-    const a = await openStore({ dir: dirA, listen, name: 'a', alone: true });
+    let a = await openStore({ dir: dirA, listen, name: 'a', alone: true });
     for (let i = 0; i < 300; i++) void a.register(`k${i}`).set(`value ${i}`);
     void a.set('tags').add('red');
     void a.map('m').field('deep').map().field('count').counter().add(5);
@@ -112,10 +112,13 @@ describe('[VERIFY] a store', () => {
       expect(lastReport(await eventsOf(looked.inspect(), true)).notRepaired).toContain('open read-only');
     }
 
+    // b would dial a, and could be repaired before it reports.
+    await a.close();
     b = await openStore({ dir: dirB, listen, name: 'b', pace, alone: true });
     const alone = lastReport(await eventsOf(b.inspect(), true));
     expect(alone.notRepaired).toContain('No member is connected');
     expect(alone.findings.length).toBeGreaterThan(0);
+    a = await openStore({ dir: dirA, listen, name: 'a', alone: true });
     b.join(a.address as string);
     await until(() => b.status().links.some(({ state }) => state === 'equal'));
     const events = await eventsOf(b.inspect(), true);

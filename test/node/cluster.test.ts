@@ -324,22 +324,25 @@ describe('sessions', () => {
     expect((await back.session({ token })).register('x').get()).toBe('new');
   });
 
-  test('[SESSION] a member that is started while nobody else is there goes on with its own, and with no other', async () => {
+  test('[SESSION] a member that restarts alone accepts a session whose data it has, and no other', async () => {
     const [a, b] = (await cluster(2)) as [Store, Store];
     const storage = memoryStorage();
     const c = await openStore({ name: 'c', storage, join: [a.address as string] });
     await a.register('x').set(1);
     await until(() => c.register('x').get() === 1);
-    // Then its token leaves out what all have; one that names everything may be taken by whoever has that.
     await until(() => linkedMembers(a) === 2);
     const token = await (await a.session()).token();
+    await c.session({ token });
     const copy = memoryStorage();
     for (const [entry, value] of storage.range('', '\u0100')) copy.put(entry, value);
+    await a.register('x').set(2);
+    const later = await (await a.session()).token();
     await Promise.all([a, b, c].map((store) => store.close()));
     const again = await openStore({ name: 'c', storage: copy });
     const own = await (await again.session()).token();
     expect((await again.session({ token: own })).register('x').get()).toBe(1);
-    expect(await again.session({ token, timeoutMs: 50 }).catch(codeOf)).toBe('Timeout');
+    expect((await again.session({ token })).register('x').get()).toBe(1);
+    expect(await again.session({ token: later, timeoutMs: 50 }).catch(codeOf)).toBe('Timeout');
   });
 
   test('a leaf that has not heard of it yet takes one once it has what the members have', async () => {

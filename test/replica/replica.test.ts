@@ -1040,8 +1040,12 @@ describe('ten thousand ended actors', () => {
       world.node('a', { store: storeWith(oldClock()) }),
       world.node('b', { store: storeWith(oldClock()) }),
     ];
-    let link = world.connect(a, b);
-    world.run(1_000);
+    let link: number;
+    // A node redials if a sketch was too short.
+    do {
+      link = world.connect(a, b);
+      world.run(1_000);
+    } while (a.links.size === 0 && world.monoMs < 5_000);
     const written = new Map<string, number>();
     const put = a.store.put.bind(a.store);
     a.store.put = (key, value) => {

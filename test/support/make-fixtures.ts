@@ -7,6 +7,7 @@
  * again: it says what was, whatever the code does now. Actors, times and luck are fixed, so that running it twice gives
  * the same bytes, but for the nonce of the challenge, the heads of backups and the file of LMDB.
  */
+import { age } from './ageing.ts';
 import { hex, unhex } from '../../src/protocol/terms.ts';
 import { createHash } from 'node:crypto';
 import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -416,6 +417,17 @@ function makeStores(): Made {
   return { world, member: alpha, leaf: delta, backups: [full.bytes, incremental.bytes] };
 }
 
+/** A member that has seen so many leaves that it stores the index of its membership table. */
+function makeOldMember(): WireNode {
+  const world = new World();
+  world.beginMs = BEGIN_MS;
+  const member = world.node('kappa', optionsOf(openedAs('kappa')));
+  member.replica.standAlone(world.now());
+  member.data.register('first').set(1);
+  age(world, member, 260);
+  return member;
+}
+
 /** A leaf that came to hold more, and is to let something go, while it met nobody. */
 function makeMovedLeaf(): { leaf: WireNode; opened: Opened } {
   const world = new World();
@@ -652,7 +664,12 @@ export function makeRelease(): Omit<Release, 'version' | 'storeDir'> {
   const moved = makeMovedLeaf();
   return {
     messages: messageFixtures(),
-    stores: [member, leaf, storeFixture('a leaf that is to hold other keys', moved.leaf, moved.opened, atMs)],
+    stores: [
+      member,
+      leaf,
+      storeFixture('a leaf that is to hold other keys', moved.leaf, moved.opened, atMs),
+      storeFixture('an old member', makeOldMember(), openedAs('kappa'), atMs),
+    ],
     conversations: [
       conversation('a member to a new member', member, openedAs('zeta')),
       conversation('a member to a new leaf', member, openedAs('eta', LEAF)),

@@ -362,8 +362,8 @@ export const MUTANTS: readonly Mutant[] = [
       ),
       patch(
         'src/sync/round.ts',
-        'this.#sayAlive(this.#scope, this.#alive);',
-        'this.#sayAlive(this.#scope, this.#alive.intersect(this.early));',
+        'this.#sayAlive(scope, this.#alive);',
+        'this.#sayAlive(scope, this.#alive.intersect(this.early));',
       ),
     ],
   },

@@ -2,18 +2,12 @@
  * A store that has seen thousands of writer runs costs what a new one does, except in a replica's first sync.
  */
 import { describe, expect, test } from 'vitest';
-import { Clock } from '../../crdts/clock.ts';
-import { type Actor, actorFrom } from '../../crdts/dot.ts';
+import type { Actor } from '../../crdts/dot.ts';
 import { MemoryStore } from '../../crdts/memory.ts';
-import { keyPrefix, typed } from '../../crdts/path.ts';
-import type { SentRecord } from '../../crdts/record.ts';
 import type { Key, RangeOptions } from '../../crdts/store.ts';
-import { encodeValue } from '../../crdts/types/register.ts';
-import { MEMBER_STATUSES } from '../../src/cluster/membership.ts';
-import { encodeRuns, pathOfNode } from '../../src/cluster/node-record.ts';
 import { decodeFrame, encodeMessage } from '../../src/protocol/codec.ts';
 import type { Message } from '../../src/protocol/messages.ts';
-import { hex } from '../../src/protocol/terms.ts';
+import { age } from '../support/ageing.ts';
 import { type Sent, type WireNode, World } from '../support/wire.ts';
 
 const OLD = 2_000;
@@ -38,33 +32,6 @@ class CountingStore extends MemoryStore {
       yield entry;
     }
   }
-}
-
-/** Hands the member what `count` leaves would have left: a node record and a key each. */
-function age(world: World, { replica }: WireNode, count: number): { node: string; actor: Actor }[] {
-  const bytes = (length: number) => Uint8Array.from({ length }, () => world.random.int(256));
-  const leaves = Array.from({ length: count }, () => ({ node: hex(bytes(16)), actor: actorFrom(bytes(8)) }));
-  const clock = new Clock();
-  const records = leaves.flatMap(({ node, actor }): SentRecord[] => {
-    clock.add(actor, 1, 3);
-    const declared = [
-      'leaf',
-      'leaf',
-      encodeRuns([{ actor, sinceMs: 0, ended: 0 }]),
-      1,
-      MEMBER_STATUSES.indexOf('up'),
-      [],
-    ];
-    const values = [[pathOfNode(node), declared] as const, [typed(keyPrefix(`old/${node}`), 'register'), 1] as const];
-    return values.map(([path, value], i) => ({
-      path,
-      entries: [{ actor, n: i + 1, time: 1, kind: 'live', expires: 0, body: encodeValue(value) }],
-      causalContext: null,
-    }));
-  });
-  replica.engine.merge(records, clock);
-  world.settle();
-  return leaves;
 }
 
 function aged(count: number) {
@@ -115,8 +82,9 @@ describe('a leaf of an old store', () => {
   test('receives the clock once, and later only what changed, even if it missed a delete', () => {
     const [young, old] = [bytesOfVisits(5), bytesOfVisits(OLD)];
     expect(old.first - young.first).toBeLessThan(12 * OLD);
-    expect(old.afterWrites).toBeLessThan(2 * young.afterWrites);
-    expect(old.afterDeletes).toBeLessThan(2 * young.afterDeletes);
+    // The two sketches take a few hundred bytes each, depending on the estimate.
+    expect(old.afterWrites).toBeLessThan(young.afterWrites + 1_000);
+    expect(old.afterDeletes).toBeLessThan(young.afterDeletes + 1_000);
   });
 
   test('that holds every key learns of a missed delete without receiving the clock again', () => {
