@@ -52,6 +52,8 @@ import { decodePosition, encodePosition } from '../replica/feed.ts';
 
 export interface InspectorHost {
   subject(): Subject;
+  /** An idle leaf keeps an old clock. This brings it up to date soon, so that a repeated comparison agrees. */
+  askForClock?(): void;
   /** Runs `read` when no batch is open, and resolves once the data it read is durable. */
   batchClosed<Value>(read: () => Value): Promise<Value>;
   /** Returns a snapshot that includes all earlier writes. The caller must close it. */
@@ -130,6 +132,7 @@ export class Inspector {
   /** Reports the events that this store has seen, by actor and node. */
   async clock(options: PageOptions = {}): Promise<ClockAnswer> {
     checkPage(options);
+    this.#host.askForClock?.();
     return this.#host.batchClosed(() => {
       const subject = this.#host.subject();
       const clock = toBase64Url(encodePosition(subject.engine.clock));
