@@ -13,7 +13,7 @@ import type { FeedPositions, FeedSource } from '../replica/feed.ts';
 import { ExpiryClock } from './expiry-clock.ts';
 import { SharedRows } from './shared-rows.ts';
 import { Watch, type WatchHost, type WatchOptions } from './watch.ts';
-import { WatchIndex } from './watch-index.ts';
+import { PrefixIndex } from '../sync/prefix-index.ts';
 
 /**
  * The maximum number of expiries reported at once, equal to a watch's default buffer. The rest are reported on removal.
@@ -38,7 +38,7 @@ export class Watches {
   readonly #host: WatchHost;
   /** Each watch with its path prefix. */
   readonly #watches = new Map<Watch, Path>();
-  readonly #index = new WatchIndex<Watch>();
+  readonly #index = new PrefixIndex<Watch>();
   /** See `Feed.isUnsettled`. */
   readonly #unsettled = new Set<Watch>();
   #batchCount = 0;

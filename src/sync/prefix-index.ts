@@ -28,4 +28,18 @@ export class PrefixIndex<Item> {
       if (length <= path.length) for (const item of prefixes.get(path.slice(0, length)) ?? []) found.push(item);
     return found;
   }
+
+  /** Returns each matching item with its paths, in order. Items of one prefix share the array. Each must have one prefix. */
+  match(paths: Iterable<Path>): Map<Item, readonly Path[]> {
+    const groups = new Map<Set<Item>, Path[]>();
+    for (const path of paths) {
+      for (const [length, prefixes] of this.#byLength) {
+        const items = prefixes.get(path.slice(0, length));
+        if (items !== undefined && groups.get(items)?.push(path) === undefined) groups.set(items, [path]);
+      }
+    }
+    const matches = new Map<Item, readonly Path[]>();
+    for (const [items, own] of groups) for (const item of items) matches.set(item, own);
+    return matches;
+  }
 }

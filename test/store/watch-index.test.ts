@@ -1,13 +1,13 @@
 /** A write wakes only the watches that hold its key. */
 import { expect, test, vi } from 'vitest';
 import { Watch } from '../../src/store/watch.ts';
-import { WatchIndex } from '../../src/store/watch-index.ts';
+import { PrefixIndex } from '../../src/sync/prefix-index.ts';
 import { afterEachTidy, openStore } from '../support/stores.ts';
 
 afterEachTidy();
 
 test('the index finds nested and equal prefixes, and forgets deleted watches', () => {
-  const index = new WatchIndex<string>();
+  const index = new PrefixIndex<string>();
   const prefixes = { all: '', a: 'a', twin: 'a', ab: 'ab', longer: 'abcd', c: 'c' };
   for (const [watch, prefix] of Object.entries(prefixes)) index.add(prefix, watch);
   index.delete('a', 'twin');
