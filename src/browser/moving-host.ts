@@ -10,9 +10,11 @@ import type { Entry } from '../../crdts/record.ts';
 import { checkHandleOptions } from '../node/checks.ts';
 import type { Write } from '../node/write.ts';
 import type { Demand, WritingHost } from '../store/store-host.ts';
+import { observed, type ObserverSlot } from '../store/observer.ts';
 import { positions } from '../store/positions.ts';
 
 export class MovingHost implements WritingHost {
+  readonly slot: ObserverSlot = {};
   current: WritingHost | undefined;
   /** If true, writes throw `StorageClosed`. */
   isClosed = false;
@@ -54,15 +56,15 @@ export class MovingHost implements WritingHost {
   readonly positions = positions;
 
   write(edits: readonly Edit[], demand?: Demand): Write {
-    return this.#writing.write(edits, demand);
+    return observed(this.slot, edits, () => this.#writing.write(edits, demand));
   }
 
   removeUnder(prefix: Path, demand?: Demand): Write {
-    return this.#writing.removeUnder(prefix, demand);
+    return observed(this.slot, prefix, () => this.#writing.removeUnder(prefix, demand));
   }
 
   batch(compose: () => unknown, demand?: Demand): Write {
-    return this.#writing.batch(compose, demand);
+    return observed(this.slot, null, () => this.#writing.batch(compose, demand));
   }
 }
 

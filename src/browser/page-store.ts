@@ -72,6 +72,7 @@ export class PageStore extends Handles<Write> implements Shown {
 
   private constructor(config: Config, at: TabCoordinator) {
     super(at.host);
+    at.host.slot.store = this as unknown as Store;
     this.#config = config;
     this.#at = at;
     this.#words = new BroadcastChannel(`hearsay: ${config.name} (presence)`);

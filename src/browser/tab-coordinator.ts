@@ -295,6 +295,12 @@ export class TabCoordinator {
     this.#own = own;
     this.#elsewhere = null;
     this.host.current = own;
+    const { slot } = this.host;
+    host.slot!.observer = {
+      aroundWrite: (_, run) => run(),
+      pathsChanged: (paths) => slot.observer?.pathsChanged(paths),
+    };
+    slot.observer?.pathsChanged(null);
     before?.watches.end(null);
     before?.mirror.close();
     leading.arrived();
@@ -327,6 +333,7 @@ export class TabCoordinator {
       if (this.#elsewhere?.mirror !== mirror) return;
       following.changed();
       watches.batchClosed(paths);
+      this.host.slot.observer?.pathsChanged(paths);
     });
     const watches = new Watches({ atBatchClose: (callback) => callback(DURABLE) }, watchedIn(mirror), mirror);
     // Use this status until the next leader reports one.
@@ -346,6 +353,7 @@ export class TabCoordinator {
       await mirror.catchUp();
       following.changed(mirror);
       this.host.current = following;
+      this.host.slot.observer?.pathsChanged(null);
     } finally {
       following.release();
       await before?.store.close().catch(() => {});

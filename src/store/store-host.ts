@@ -26,6 +26,7 @@ import { Operations } from '../quorum/operations.ts';
 import type { RemovalNotes } from '../replica/removal-notes.ts';
 import { SLICE_RECORDS } from '../replica/removals.ts';
 import type { Replica } from '../replica/replica.ts';
+import { observed, type ObserverSlot } from './observer.ts';
 import { positions } from './positions.ts';
 
 /** Validated write options. */
@@ -46,10 +47,11 @@ const NOBODY = '\0\0\0\0\0\0\0\0' as Actor;
 export type WritingHost = Pick<
   StoreHost,
   'entries' | 'scan' | 'revision' | 'lists' | 'nowMs' | 'check' | 'positions' | 'write' | 'removeUnder' | 'batch'
->;
+> & { readonly slot?: ObserverSlot | undefined };
 
 /** Routes reads and writes to the node or to the current batch. */
 export class StoreHost implements Host<Write> {
+  readonly slot: ObserverSlot = {};
   readonly #node: Node;
   readonly #meter: Meter;
   readonly #engine: Engine;
@@ -127,13 +129,25 @@ export class StoreHost implements Host<Write> {
   readonly positions = positions;
 
   write(edits: readonly Edit[], demand: Demand = this.#demand): Write {
+    return observed(this.slot, edits, () => this.#write(edits, demand));
+  }
+
+  removeUnder(prefix: Path, demand: Demand = this.#demand): Write {
+    return observed(this.slot, prefix, () => this.#removeUnder(prefix, demand));
+  }
+
+  batch(compose: () => unknown, demand: Demand = this.#demand): Write {
+    return observed(this.slot, null, () => this.#compose(compose, demand));
+  }
+
+  #write(edits: readonly Edit[], demand: Demand): Write {
     if (this.#batch === null) return this.#carryOut(edits, demand);
     this.#drafting.add(edits);
     return this.#batch;
   }
 
   /** Removes a few records in one batch. Removes many in slices, unless the removal has to be a single batch. */
-  removeUnder(prefix: Path, demand: Demand = this.#demand): Write {
+  #removeUnder(prefix: Path, demand: Demand): Write {
     const isOneBatch = this.#batch !== null || demand.operationId !== undefined;
     const edits: Edit[] = [];
     let count = 0;
@@ -144,7 +158,7 @@ export class StoreHost implements Host<Write> {
       // The batch is already too large and will be refused, so stop scanning.
       if (edits.length > BATCH_OPERATIONS_MAX) break;
     }
-    return this.write(edits, demand);
+    return this.#write(edits, demand);
   }
 
   #removeMany(prefix: Path, { w, timeoutMs, signal, scope }: Demand): Write {
@@ -166,7 +180,7 @@ export class StoreHost implements Host<Write> {
     );
   }
 
-  batch(compose: () => unknown, demand: Demand = this.#demand): Write {
+  #compose(compose: () => unknown, demand: Demand): Write {
     if (this.#batch !== null) {
       this.#drafting.compose(compose);
       return this.#batch;

@@ -219,7 +219,10 @@ export class Store extends Handles<Write> {
       logger,
       spans,
       events: {
-        batchClosed: (changed) => this.#watches.batchClosed(changed),
+        batchClosed: (changed) => {
+          this.#watches.batchClosed(changed);
+          host.slot.observer?.pathsChanged(changed);
+        },
         moved: () => this.#moved(),
         members: () => this.#peers?.membersChanged(),
         presence: (word) => this.#emitter.emitSafely('presence', word),
@@ -229,6 +232,7 @@ export class Store extends Handles<Write> {
     });
     const host = new StoreHost(node, replica, config.consistency);
     super(host);
+    host.slot.store = this;
     platform.hosted?.(host, node);
     this.#platform = platform;
     this.#config = config;

@@ -13,6 +13,7 @@ import type { WaitOptions } from '../node/waiters.ts';
 import type { Level } from '../quorum/levels.ts';
 import { checkScope, type Scope } from '../node/scope.ts';
 import type { Demand, WritingHost } from './store-host.ts';
+import type { ObserverSlot } from './observer.ts';
 import { positions } from './positions.ts';
 
 /** What a write requires beyond local durability. */
@@ -101,6 +102,10 @@ class DemandingHost implements Host<Write> {
 
   get revision(): object | undefined {
     return this.#store.revision;
+  }
+
+  get slot(): ObserverSlot | undefined {
+    return this.#store.slot;
   }
 
   get lists(): Lists | undefined {
