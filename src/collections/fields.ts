@@ -1,0 +1,109 @@
+/** The fields of a collection's schema, and the types of rows that follow from them. */
+import type { StandardSchemaV1 } from '@standard-schema/spec';
+import type { Storable, Value } from '../../crdts/value.ts';
+
+export interface CounterField {
+  readonly kind: 'counter';
+}
+
+export interface SetField<In = unknown, Out = In> {
+  readonly kind: 'set';
+  readonly element: StandardSchemaV1<In, Out>;
+}
+
+export interface RenamedField<Inner extends PlainField = PlainField> {
+  readonly kind: 'renamed';
+  readonly storedName: string;
+  readonly field: Inner;
+}
+
+/** A string, number or boolean is the field's default, and gives its type. */
+type PlainField = StandardSchemaV1 | string | number | boolean | CounterField | SetField;
+
+export type Field = PlainField | RenamedField;
+
+export type Fields = { readonly [name: string]: Field };
+
+export const schemaOf = <In, Out>(
+  validate: (value: unknown) => StandardSchemaV1.Result<Out>,
+): StandardSchemaV1<In, Out> => ({ '~standard': { version: 1, vendor: 'hearsay', validate } });
+
+/**
+ * A field of any storable type, which is not checked at run time. Without a default it is required. For an optional
+ * field, pass `undefined`: `field<Date | undefined>(undefined)`.
+ */
+export function field<T extends Storable<T> = Value>(): StandardSchemaV1<T, T>;
+export function field<T extends Storable<T> | undefined>(fallback: T): StandardSchemaV1<T | undefined, T>;
+export function field(...fallback: readonly unknown[]): StandardSchemaV1 {
+  return schemaOf((value) => {
+    if (value !== undefined) return { value };
+    return fallback.length > 0 ? { value: fallback[0] } : { issues: [{ message: 'a value is required' }] };
+  });
+}
+
+/** An integer that counts all concurrent additions. It starts at 0. */
+export const counter = (): CounterField => ({ kind: 'counter' });
+
+/** A set, in which an addition wins over a concurrent removal. It starts empty. `element` validates each element. */
+export function set<T extends Storable<T> = Value>(): SetField<T>;
+export function set<In, Out>(element: StandardSchemaV1<In, Out>): SetField<In, Out>;
+export function set(element: StandardSchemaV1 = field()): SetField {
+  return { kind: 'set', element };
+}
+
+/**
+ * Renames a field in the app while it keeps its name in the store. Old and new versions of the app then edit the same
+ * record, and nothing has to be migrated.
+ */
+export const storedAs = <Inner extends PlainField>(storedName: string, field: Inner): RenamedField<Inner> => ({
+  kind: 'renamed',
+  storedName,
+  field,
+});
+
+type Plain<F> = F extends RenamedField<infer Inner> ? Inner : F;
+
+type Widened<F> = F extends string ? string : F extends number ? number : boolean;
+
+type Output<F> = F extends StandardSchemaV1
+  ? StandardSchemaV1.InferOutput<F>
+  : F extends CounterField
+    ? number
+    : F extends SetField<unknown, infer Out>
+      ? readonly Out[]
+      : Widened<F>;
+
+type Given<F> = F extends StandardSchemaV1
+  ? StandardSchemaV1.InferInput<F>
+  : F extends CounterField
+    ? number | undefined
+    : F extends SetField<infer In, unknown>
+      ? readonly In[] | undefined
+      : Widened<F> | undefined;
+
+type Change<F> = F extends StandardSchemaV1
+  ? never
+  : F extends CounterField
+    ? { readonly add: number }
+    : F extends SetField<infer In, unknown>
+      ? { readonly add?: readonly In[]; readonly remove?: readonly In[] }
+      : never;
+
+type Flat<T> = { [Name in keyof T]: T[Name] } & {};
+
+type Optional<F> = { [Name in keyof F]: undefined extends Given<Plain<F[Name]>> ? Name : never }[keyof F];
+
+/** A row as it is read. */
+export type Row<F extends Fields> = Flat<
+  { readonly id: string } & { readonly [Name in keyof F]: Output<Plain<F[Name]>> }
+>;
+
+/** The argument of `insert`. Fields with a default may be left out. */
+export type Input<F extends Fields> = Flat<
+  { readonly id?: string | undefined } & { readonly [Name in Exclude<keyof F, Optional<F>>]: Given<Plain<F[Name]>> } & {
+    readonly [Name in Optional<F>]?: Given<Plain<F[Name]>>;
+  }
+>;
+
+/** The argument of `update`. */
+export type Patch<F extends Fields> = { readonly [Name in keyof F]?: Given<Plain<F[Name]>> | Change<Plain<F[Name]>> };

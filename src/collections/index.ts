@@ -1,0 +1,8 @@
+/** `hearsay/collections`: typed rows with live queries. See docs/guides/APPS.md. */
+export type { RowChange } from './changes.ts';
+export { type Collection, collection, type Placement } from './collection.ts';
+export { defineCollection, type Definition, type DefinitionOptions, type RowOf } from './definition.ts';
+export { counter, field, type Fields, type Input, type Patch, type Row, set, storedAs } from './fields.ts';
+export type { Query, QueryOptions } from './query.ts';
+export type { Problem } from './rows.ts';
+export type { Issue } from './validation.ts';

@@ -1,0 +1,4 @@
+/** `hearsay/live`: values that follow the store, for user interfaces. See docs/guides/APPS.md. */
+export type { Live } from './live.ts';
+export { type LiveStatus, liveStatus } from './status.ts';
+export { live, type LiveItem, type LiveKey } from './values.ts';
