@@ -12,9 +12,9 @@ test('a leaf that a full member refuses reports the reason, and syncs through an
   const full = await opened({ listen: { port: 0, connectionsMax: 1 } });
   const first = await opened({ role: 'leaf', join: [full.address as string] });
   await first.synced();
+  // The members do not know each other. Otherwise `first` could move to `other` and free its connection.
   const other = await opened({ listen: { port: 0 } });
-  full.join(other.address as string);
-  await full.register('tea').set('green');
+  await other.register('tea').set('green');
   const leaf = await opened({ role: 'leaf', join: [full.address as string, other.address as string] });
   await expect.poll(() => leaf.register('tea').get(), { timeout: 20_000 }).toBe('green');
   await expect
