@@ -13,6 +13,7 @@ import { constants, cpus, release, type } from 'node:os';
 import { parseArgs } from 'node:util';
 import { actors } from './actors.ts';
 import { age } from './age.ts';
+import { apps } from './apps.ts';
 import { bundle } from './bundle.ts';
 import { catchup } from './catchup.ts';
 import { copies } from './copies.ts';
@@ -45,6 +46,7 @@ const GROUPS: readonly Group[] = [
   sets,
   reads,
   lists,
+  apps,
   fetch,
   catchup,
   latency,

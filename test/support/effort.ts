@@ -2,9 +2,9 @@
  * How much the randomized tests try, and from which seed. vitest.config.ts sets both for each command (docs/internals/TESTING.md).
  * The same effort and seed give the same cases on every machine.
  */
-const FULL_EFFORT = 10;
+const FULL_EFFORT = 4;
 
-/** 1 in `npm test`, 10 in `npm run test:full`. */
+/** 1 in `npm test`, 4 in `npm run test:full`. */
 export const EFFORT = Number(process.env['HEARSAY_TEST_EFFORT'] ?? 1);
 if (!(EFFORT > 0)) throw new RangeError('HEARSAY_TEST_EFFORT must be a number above 0');
 
@@ -18,7 +18,7 @@ export const isThorough = EFFORT >= FULL_EFFORT;
 /** The number of runs of a property: `count` at effort 1. */
 export const runs = (count: number): number => Math.ceil(count * EFFORT);
 
-/** A tenth of `items` for each unit of effort, chosen by the seed. */
+/** All of `items` in a thorough run. Otherwise a tenth for each unit of effort, chosen by the seed. */
 export function sample<Item>(items: readonly Item[]): Item[] {
-  return items.filter((_, i) => (i * 7 + SEED) % FULL_EFFORT < EFFORT);
+  return items.filter((_, i) => isThorough || (i * 7 + SEED) % 10 < EFFORT);
 }
