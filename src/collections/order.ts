@@ -8,7 +8,8 @@ import { firstIndex } from '../../crdts/search.ts';
 import { setRegister } from '../../crdts/types/register.ts';
 import { hostOf } from '../live/source.ts';
 import { Sorted } from './query.ts';
-import { ORDER_SUFFIX, type StoredRow } from './rows.ts';
+import type { RowList } from './row-list.ts';
+import { ORDER_SUFFIX } from './rows.ts';
 import type { Table } from './table.ts';
 
 export class ManualOrder {
@@ -27,10 +28,10 @@ export class ManualOrder {
    * is undefined. Throws `ItemUnknown`.
    */
   place(id: string, after: string | null | undefined): Edit[] {
-    const items = this.#sorted.items();
+    const items = this.#sorted.list();
     if (!this.#table.hub.source.isWriting) this.#drafted = [];
     if (after === undefined) {
-      const last = [items.at(-1)?.position ?? '', this.#drafted.at(-1) ?? ''].sort()[1] as string;
+      const last = [items.last?.position ?? '', this.#drafted.at(-1) ?? ''].sort()[1] as string;
       return this.#between(items, last, [id]);
     }
     const left = after === null ? { id: '', position: '' } : this.#table.current(after);
@@ -48,11 +49,11 @@ export class ManualOrder {
   }
 
   /** Gives `ids` consecutive positions directly after `left`. */
-  #between(items: readonly StoredRow[], left: string, ids: readonly string[]): Edit[] {
+  #between(items: RowList, left: string, ids: readonly string[]): Edit[] {
     const { positions } = hostOf(this.#table.hub.source.store);
     const drafted = this.#drafted;
     let at = firstIndex(drafted.length, (i) => drafted[i]! > left);
-    const next = items[firstIndex(items.length, (i) => items[i]!.position > left)]?.position;
+    const next = items.find(({ position }) => position > left)?.position;
     const right = [next, drafted[at]].sort()[0] ?? null;
     if (drafted.length === 0) queueMicrotask(() => (this.#drafted = []));
     return ids.map((id) => {

@@ -1,9 +1,9 @@
 /** Live queries on one collection. A change moves its row within the sorted result, and leaves the other rows alone. */
 import { HearsayError } from '../../crdts/error.ts';
-import { firstIndex } from '../../crdts/search.ts';
 import { type Live, LiveValue } from '../live/live.ts';
-import { isEqual, isSameArray } from '../live/sharing.ts';
+import { isEqual } from '../live/sharing.ts';
 import type { Fields, Row } from './fields.ts';
+import { RowList, type ValidRow } from './row-list.ts';
 import type { AnyRow, StoredRow } from './rows.ts';
 import type { Table, TableCursor } from './table.ts';
 
@@ -30,10 +30,6 @@ export interface Query<R> extends Live<readonly R[]> {
 }
 
 type Compare<T> = (a: T, b: T) => number;
-type ValidRow = StoredRow & { readonly row: AnyRow };
-
-/** With more changed rows than this, merging them in is faster than moving each. */
-const MOVES_MAX = 64;
 
 /** The matching rows in order, kept up to date. */
 export class Sorted {
@@ -43,14 +39,9 @@ export class Sorted {
   readonly #compare: Compare<ValidRow>;
   readonly #limit: number;
   readonly #members = new Map<string, ValidRow>();
-  /** Three parallel arrays, so that a snapshot is one block copy. */
-  #items: ValidRow[] = [];
-  #rows: AnyRow[] = [];
-  #ids: string[] = [];
+  #list: RowList;
   #shownRows: readonly AnyRow[] = Object.freeze([]);
   #shownIds: readonly string[] = Object.freeze([]);
-  #hasNewRows = false;
-  #hasNewIds = false;
 
   /** Throws `InvalidOption`. */
   constructor(table: Table, { where, orderBy, limit = Number.POSITIVE_INFINITY, ...rest }: QueryOptions<Fields>) {
@@ -65,32 +56,24 @@ export class Sorted {
     const { isOrdered } = table.definition;
     this.#compare = (a, b) =>
       byFields(a.row, b.row) || (isOrdered ? compareRaw(a.position, b.position) : 0) || compareRaw(a.id, b.id);
+    this.#list = new RowList(this.#compare);
   }
 
-  /** All matching rows. The array changes in place. */
-  items(): readonly StoredRow[] {
+  /** All matching rows. The list changes in place. */
+  list(): RowList {
     this.cursor.pull(this.#apply);
-    return this.#items;
+    return this.#list;
   }
 
   readonly rows = (): readonly AnyRow[] => {
     this.cursor.pull(this.#apply);
-    if (this.#hasNewRows) this.#shownRows = this.#snapshot(this.#shownRows, this.#rows);
-    this.#hasNewRows = false;
-    return this.#shownRows;
+    return (this.#shownRows = this.#list.snapshot('rows', this.#limit, this.#shownRows));
   };
 
   readonly ids = (): readonly string[] => {
     this.cursor.pull(this.#apply);
-    if (this.#hasNewIds) this.#shownIds = this.#snapshot(this.#shownIds, this.#ids);
-    this.#hasNewIds = false;
-    return this.#shownIds;
+    return (this.#shownIds = this.#list.snapshot('ids', this.#limit, this.#shownIds));
   };
-
-  #snapshot<T>(previous: readonly T[], all: readonly T[]): readonly T[] {
-    const next = all.slice(0, this.#limit);
-    return isSameArray(previous, next) ? previous : Object.freeze(next);
-  }
 
   #isMatch(stored: StoredRow | undefined): stored is ValidRow {
     return stored?.row !== undefined && this.#matches(stored.row);
@@ -98,55 +81,22 @@ export class Sorted {
 
   readonly #apply = (ids: ReadonlySet<string> | null): void => {
     const all = this.#table.all();
-    if (ids !== null && ids.size <= MOVES_MAX) {
-      for (const id of ids) this.#move(id, all.get(id));
-      return;
+    if (ids === null) {
+      const items = [...all.values()].filter((stored) => this.#isMatch(stored));
+      this.#members.clear();
+      for (const item of items) this.#members.set(item.id, item);
+      this.#list = new RowList(this.#compare, items);
     }
-    if (ids === null) this.#members.clear();
-    const items = ids === null ? [] : this.#items.filter(({ id }) => !ids.has(id));
-    for (const id of ids ?? all.keys()) {
+    for (const id of ids ?? []) {
       const stored = all.get(id);
-      if (this.#isMatch(stored)) {
-        items.push(stored);
-        this.#members.set(id, stored);
-      } else this.#members.delete(id);
+      const before = this.#members.get(id);
+      const after = this.#isMatch(stored) ? stored : undefined;
+      if (before === after) continue;
+      if (after === undefined) this.#members.delete(id);
+      else this.#members.set(id, after);
+      this.#list.replace(before, after);
     }
-    // The sort finds the run that is already in order.
-    this.#items = items.sort(this.#compare);
-    this.#rows = items.map(({ row }) => row);
-    this.#ids = items.map(({ id }) => id);
-    this.#hasNewRows = this.#hasNewIds = true;
   };
-
-  #move(id: string, stored: StoredRow | undefined): void {
-    const before = this.#members.get(id);
-    const after = this.#isMatch(stored) ? stored : undefined;
-    if (before === after) return;
-    this.#hasNewRows = true;
-    if (after === undefined) this.#members.delete(id);
-    else this.#members.set(id, after);
-    if (before !== undefined) {
-      let at = this.#indexFor(before);
-      // The app's comparison function is not consistent.
-      if (this.#items[at] !== before) at = this.#items.indexOf(before);
-      if (after !== undefined && this.#compare(before, after) === 0) {
-        this.#items[at] = after;
-        this.#rows[at] = after.row;
-        return;
-      }
-      for (const array of [this.#items, this.#rows, this.#ids]) array.splice(at, 1);
-    }
-    this.#hasNewIds = true;
-    if (after === undefined) return;
-    const at = this.#indexFor(after);
-    this.#items.splice(at, 0, after);
-    this.#rows.splice(at, 0, after.row);
-    this.#ids.splice(at, 0, id);
-  }
-
-  #indexFor(item: ValidRow): number {
-    return firstIndex(this.#items.length, (i) => this.#compare(this.#items[i]!, item) >= 0);
-  }
 }
 
 export class LiveQuery extends LiveValue<readonly AnyRow[]> implements Query<AnyRow> {

@@ -35,9 +35,9 @@ export function share<T>(previous: unknown, next: T): T {
 
 export const isEqual = (a: unknown, b: unknown): boolean => Object.is(share(a, b), a);
 
-/** Compares the elements by identity. */
-export function isSameArray(a: ArrayLike<unknown>, b: ArrayLike<unknown>): boolean {
+/** Compares the elements by identity. Those before index `from` are known to be the same. */
+export function isSameArray(a: ArrayLike<unknown>, b: ArrayLike<unknown>, from = 0): boolean {
   if (a.length !== b.length) return false;
-  for (let i = 0; i < a.length; i++) if (!Object.is(a[i], b[i])) return false;
+  for (let i = from; i < a.length; i++) if (!Object.is(a[i], b[i])) return false;
   return true;
 }
