@@ -31,8 +31,8 @@ export class ManualOrder {
     const items = this.#sorted.list();
     if (!this.#table.hub.source.isWriting) this.#drafted = [];
     if (after === undefined) {
-      const last = [items.last?.position ?? '', this.#drafted.at(-1) ?? ''].sort()[1] as string;
-      return this.#between(items, last, [id]);
+      const [stored, drafted] = [items.last?.position ?? '', this.#drafted.at(-1) ?? ''];
+      return this.#between(items, stored > drafted ? stored : drafted, [id]);
     }
     const left = after === null ? { id: '', position: '' } : this.#table.current(after);
     if (left === undefined)
@@ -54,7 +54,8 @@ export class ManualOrder {
     const drafted = this.#drafted;
     let at = firstIndex(drafted.length, (i) => drafted[i]! > left);
     const next = items.find(({ position }) => position > left)?.position;
-    const right = [next, drafted[at]].sort()[0] ?? null;
+    const own = drafted[at];
+    const right = own !== undefined && (next === undefined || own < next) ? own : (next ?? null);
     if (drafted.length === 0) queueMicrotask(() => (this.#drafted = []));
     return ids.map((id) => {
       left = positions.between(left === '' ? null : left, right);

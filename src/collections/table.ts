@@ -147,7 +147,10 @@ export class Table {
 
   #decode(id: string, map: Path, records: Records, previous: StoredRow | undefined): StoredRow | undefined {
     const row = this.#reader.read(id, map, records, previous);
-    if (row === 'leftovers') return void this.#leftovers.add(map);
+    if (row === 'leftovers') {
+      this.#leftovers.add(map);
+      return undefined;
+    }
     if (row?.problem !== undefined && !this.isQuiet && !this.hub.source.isLoading) {
       this.isQuiet = true;
       const key = JSON.stringify(`${this.definition.name}/${id}`);
