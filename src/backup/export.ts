@@ -33,7 +33,7 @@ import { byPrecedence, encodeValue, overwrite, registerValue } from '../../crdts
 import { isOn, turnOn } from '../../crdts/types/toggle.ts';
 import type { Value } from '../../crdts/value.ts';
 import type { Snapshot } from '../storage/contract.ts';
-import { nameOfCorrupt, prefixOf } from '../inspect/place.ts';
+import { nameOfCorrupt, prefixOf } from '../inspect/names.ts';
 import { readableRows } from '../inspect/readable.ts';
 import { RemovalNotes } from '../replica/removal-notes.ts';
 import { nextTurn } from '../node/turns.ts';

@@ -7,18 +7,7 @@ import { fromByteString, toByteString } from '../../crdts/bytes.ts';
 import { readStored } from '../../crdts/corruption.ts';
 import { type Actor, type Dot, formatDot, parseActor } from '../../crdts/dot.ts';
 import { HearsayError } from '../../crdts/error.ts';
-import {
-  endOfName,
-  fieldPrefix,
-  keyPrefix,
-  nameAt,
-  type ParsedPath,
-  type Path,
-  parsePath,
-  SYSTEM,
-  typed,
-  typeOf,
-} from '../../crdts/path.ts';
+import { type Path, parsePath, SYSTEM } from '../../crdts/path.ts';
 import type { Value } from '../../crdts/value.ts';
 import { OPERATIONS } from '../cluster/grants.ts';
 import { MADE, REVOKED } from '../cluster/tokens.ts';
@@ -26,30 +15,13 @@ import { NODES, REMOVALS } from '../cluster/node-record.ts';
 import { MARKERS } from '../sync/clock-bases.ts';
 import type { RecordPlace } from './reports.ts';
 
+export { nameOfCorrupt, placeOfCorrupt, prefixOf } from './names.ts';
+
 /** Throws `RecordDamaged`. */
 export function placeOf(path: Path): RecordPlace {
   if (path.startsWith(SYSTEM)) return { key: null, type: 'system', about: aboutOf(path) };
   const { key, fields, type, element } = readStored(path, () => parsePath(path));
   return { key, ...(fields.length > 0 && { fields }), type, ...(element !== undefined && { element }) };
-}
-
-/** Returns whatever can be decoded from a corrupt path. */
-export function placeOfCorrupt(path: Path): { readonly key: string; readonly type: ParsedPath['type'] } {
-  const key = nameOfCorrupt(path);
-  try {
-    return { key, type: typeOf(path) };
-  } catch {
-    return { key, type: 'register' };
-  }
-}
-
-/** Returns the name at offset `at` of a corrupt path. Invalid UTF-8 becomes replacement characters. */
-export function nameOfCorrupt(path: Path, at = 0): string {
-  try {
-    return nameAt(path, at);
-  } catch {
-    return new TextDecoder().decode(fromByteString(path.slice(at + 1, endOfName(path, at) - 1)));
-  }
 }
 
 const ABOUT: readonly (readonly [prefix: Path, what: string])[] = [
@@ -65,11 +37,6 @@ function aboutOf(path: Path): string {
   const [prefix, what] = ABOUT.find(([start]) => path.startsWith(start)) ?? [SYSTEM, 'record'];
   // Replace unprintable characters, because the path may come from a peer.
   return `${what} ${path.slice(prefix.length).replace(/[^\x21-\x7e]/g, '?')}`.trimEnd();
-}
-
-/** Returns the path prefix of everything under a key or a nested field. Throws `PathTooLong`, `InvalidValue`. */
-export function prefixOf(key: string, fields: readonly string[]): Path {
-  return fields.reduce((prefix, field) => fieldPrefix(typed(prefix, 'map'), field), keyPrefix(key));
 }
 
 /** Encodes a path as text. */

@@ -136,7 +136,7 @@ export class Guard {
 
   /** Starts an audit. Called when a peer has an equal clock but a different fingerprint. */
   alarm(link: Link): void {
-    if (this.#peers.has(link)) return;
+    if (this.#core.role === 'leaf' || this.#peers.has(link)) return;
     this.#core.count('guard: alarm');
     this.#core.log('error', 'equal clocks but different fingerprints; checking for lost events', {
       node: link.info?.node,
@@ -150,12 +150,15 @@ export class Guard {
   }
 
   closed(link: Link): void {
+    if (this.#core.role === 'leaf') return;
     this.#peers.delete(link);
     for (let i = this.#copying.length - 1; i >= 0; i--) if (this.#copying[i]?.link === link) this.#copying.splice(i, 1);
   }
 
   /** Starts an audit in place of any scrub, which may have read a record before it became corrupt. */
   #begin(link: Link, peer: PeerSums): void {
+    // Only members compare fingerprints.
+    if (this.#core.role === 'leaf') return;
     this.#peers.set(link, peer);
     if ((this.#pass?.buckets ?? null) !== null) return;
     this.#pass = this.#newPass(Array.from({ length: BUCKETS }, () => new Fingerprint(this.#hash)));

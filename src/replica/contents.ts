@@ -205,7 +205,7 @@ export class Contents {
   /** Handles records from a peer whose clock is equal but whose contents differ. */
   copied(link: Link, records: readonly SentRecord[]): void {
     const recordRepair = this.#recordRepair;
-    if (recordRepair === null) return;
+    if (this.#core.role === 'leaf' || recordRepair === null) return;
     const repairedCount = recordRepair.offered(link, records);
     for (let i = 0; i < repairedCount; i++) this.#core.count('guard: values mended');
     if (recordRepair.isDone) this.#endRecordRepair();

@@ -180,7 +180,7 @@ export class ClusterState {
 
   /** Cancels leaving. */
   stay(): void {
-    if (!this.#isLeaving) return;
+    if (this.#core.role === 'leaf' || !this.#isLeaving) return;
     this.#isLeaving = false;
     this.#hasLeft = false;
     this.#say({ status: 'up' });
@@ -323,7 +323,7 @@ export class ClusterState {
   /** Returns the code and reason for refusing a link to this peer, or null to accept it. */
   refusalOf({ node, role }: Pick<MemberEntry, 'node' | 'role'>): readonly [code: string, reason: string] | null {
     if (this.#identity.isRemoved) return OWN_REMOVAL;
-    if (this.#hasLeft && role === 'leaf') return NOT_FOR_LEAVES;
+    if (this.#core.role === 'member' && this.#hasLeft && role === 'leaf') return NOT_FOR_LEAVES;
     const entry = this.#identity.nodes().get(node)?.entry;
     if (entry?.status === 'removed') return REMOVAL;
     // A leaf proves only its token, so it could claim a member's id.

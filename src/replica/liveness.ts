@@ -166,9 +166,8 @@ export class Liveness {
   // ---------------------------------------------------------------- liveness states
 
   tick(now: Now): void {
-    const liveness = this.#detector?.tick(now) ?? [];
-    if (liveness.length === 0) return;
-    for (const { peer: node, state, before, reason } of liveness) {
+    if (this.#detector === null) return;
+    for (const { peer: node, state, before, reason } of this.#detector.tick(now)) {
       const name = this.#core.identity.nodes().get(node)?.entry.name;
       this.#core.count(`verdict: ${state}`);
       this.#core.log(state === 'down' ? 'warn' : 'info', `member is ${state}`, { node, name, before, reason });

@@ -78,6 +78,7 @@ export class Roster {
 
   /** Handles the answer for one range. */
   answered(link: Link): void {
+    if (this.#core.role === 'leaf') return;
     const question = this.#questions.get(link);
     if (question === undefined || --question.left > 0) return;
     // A refused record may belong to the table. In that case, wait for a round to deliver it.

@@ -19,7 +19,7 @@ import { soon } from '../system/timers.ts';
 import { fromBase64Url, toBase64Url } from '../system/base64url.ts';
 import { check, isCount } from '../node/checks.ts';
 import { WATCH_BUFFER_DEFAULT, WATCH_BUFFER_MAX } from '../node/limits.ts';
-import { placeOfCorrupt } from '../inspect/place.ts';
+import { placeOfCorrupt } from '../inspect/names.ts';
 import { valueOf } from '../inspect/reading.ts';
 import {
   decodePosition,

@@ -71,15 +71,15 @@ export function readClock(link: Link, bytes: Uint8Array): Clock {
 }
 
 /** Decodes the whole clock that the peer sends when the link opens. Throws `ClockTooLarge`. */
-export function readWholeClock({ rights, peer }: Link, bytes: Uint8Array): Clock {
-  if (rights !== null && bytes.length > WHOLE_CLOCK_BYTES_MAX + BYTES_AN_ACTOR * peer.localActorCount)
+export function readWholeClock(link: Link, bytes: Uint8Array): Clock {
+  if (link.rights !== null && bytes.length > WHOLE_CLOCK_BYTES_MAX + BYTES_AN_ACTOR * link.peer.localActorCount)
     throw clockTooLarge();
   return decodeClock(bytes);
 }
 
 /** Call after the peer advertises dots. Throws `ClockTooLarge` if a leaf is too far ahead of this member. */
-export function checkAhead({ rights, peer }: Link): void {
-  if (rights !== null && peer.ahead.intervalCount > CAUSAL_CONTEXT_INTERVALS_MAX) throw clockTooLarge();
+export function checkAhead(link: Link): void {
+  if (link.rights !== null && link.peer.ahead.intervalCount > CAUSAL_CONTEXT_INTERVALS_MAX) throw clockTooLarge();
 }
 
 /** Call after the peer sends its whole clock. Throws `ClockTooLarge` if all leaves together have too many gaps. */

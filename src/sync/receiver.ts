@@ -323,6 +323,8 @@ export class Receiver {
   }
 
   #copies(message: Copies): void {
+    // Copies follow a comparison of fingerprints, which only members make.
+    if (this.#core.role === 'leaf') return this.#acknowledge(false);
     checkWeight(message.records, this.#trust.causalContextBytesMax);
     const all = readRecords(new Reader(message.records), PATH_BYTES_MAX);
     const good = all.filter((record) => this.#isGood(record));

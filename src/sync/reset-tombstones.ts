@@ -17,7 +17,8 @@
  *
  * Members also learn from each other. A member reports which actors it has heard, and, when asked, which reset
  * tombstones it has dropped, which implies that it has heard all their actors. Such a report is a *claim*. It takes
- * effect here once the local clock contains the clock that the reporter had at the time.
+ * effect here once the local clock contains the clock that the reporter had at the time. A leaf hears no actors. It
+ * drops a reset tombstone only on a member's claim to have dropped it.
  */
 import { Reader, Writer } from '../../crdts/bytes.ts';
 import { Clock, gapsIn } from '../../crdts/clock.ts';
@@ -48,6 +49,8 @@ export type MarkWait =
   | { readonly for: 'clock'; readonly actor: Actor; readonly node: string }
   /** The actor has ended, but its leaf may have events of it that are not here. */
   | { readonly for: 'leaf'; readonly actor: Actor; readonly node: string }
+  /** This node is a leaf, and a member must report the tombstone as stable. */
+  | { readonly for: 'word' }
   /** `MARKS_MAX` other reset tombstones are already being tracked. */
   | { readonly for: 'turn' };
 
@@ -137,7 +140,7 @@ export class ResetTombstones {
   *waits(row: Row, mark: Entry, grounds: Grounds): Generator<MarkWait> {
     const key = formatDot(mark.actor, mark.n);
     // A large tombstone is usually kept for the same chain as last time, so the search resumes there.
-    const isResumed = grounds === 'heard' && mark.body.length >= LARGE_MARK_BYTES;
+    const isResumed = this.#core.role === 'member' && grounds === 'heard' && mark.body.length >= LARGE_MARK_BYTES;
     const last = isResumed ? this.#keptFor.get(key) : undefined;
     if (last !== undefined) yield* this.#waitsOf(row, mark, [last], grounds);
     const chains = readMark(mark.body);
@@ -160,6 +163,7 @@ export class ResetTombstones {
         yield { for: 'chain', actor };
     }
     if (grounds === 'vouched') return;
+    if (this.#core.role === 'leaf') return yield { for: 'word' };
     const heard = grounds === 'heard' ? this.#waitingFor(mark) : this.#heardOf(mark);
     if (heard === null) return yield { for: 'turn' };
     if (grounds === 'heard') for (const { actor } of chains) this.#named.add(this.#core.identity.nodeOf(actor));
@@ -172,6 +176,7 @@ export class ResetTombstones {
 
   /** Stops tracking a tombstone that was dropped. */
   dropped({ actor: by, n, body }: Entry, grounds: Grounds): void {
+    if (this.#core.role === 'leaf') return;
     const key = formatDot(by, n);
     const heard = this.#waiting.get(key)?.actors;
     if (grounds !== 'vouched' && heard !== undefined)
@@ -261,6 +266,10 @@ export class ResetTombstones {
 
   /** Checks which peers' clocks contain which reset tombstones. Call it periodically. */
   listen(): void {
+    if (this.#core.role === 'leaf') {
+      for (const link of this.#claims.keys()) if (link.isReady) this.#settle(link);
+      return;
+    }
     if (this.#waiting.size >= MARKS_MAX) this.#forgetReplaced();
     if (this.#waiting.size === 0) this.#named.clear();
     if (this.#waiting.size > 0 || this.#claims.size > 0) this.#hear();
@@ -325,14 +334,18 @@ export class ResetTombstones {
     }
   }
 
-  #apply({ known, passedOn, dropped }: Claim, node: string): void {
+  #apply(claim: Claim, node: string): void {
+    if (this.#core.role === 'member') this.#noteHeard(claim, node);
+    for (const mark of claim.dropped.values()) this.#dropVouched(mark);
+  }
+
+  #noteHeard({ known, passedOn }: Claim, node: string): void {
     for (const [mark, actors] of known) {
       mark.nodes.add(node);
       for (const actor of actors) this.#heard(mark, actor);
     }
     for (const [mark, actors] of passedOn) for (const actor of actors) this.#heard(mark, actor);
     if (passedOn.size > 0) this.#core.count('ghost: passed on as heard');
-    for (const mark of dropped.values()) this.#dropVouched(mark);
   }
 
   /**
@@ -362,6 +375,7 @@ export class ResetTombstones {
    * ⚑ claim: it counts once the local clock contains the peer's clock at that time.
    */
   onHeard(link: Link, heard: Uint8Array): void {
+    if (this.#core.role === 'leaf') return;
     const reader = new Reader(heard);
     const pairs: { mark: Waiting; actors: Actor[] }[] = [];
     while (!reader.done) {

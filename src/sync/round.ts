@@ -182,7 +182,7 @@ export class Round {
   /** Returns a path-order scan if the peer is a leaf with prefixes and the scan is cheaper. Otherwise returns null. */
   #inPathOrder(isLess: (paths: PathOrder) => boolean): PathOrder | null {
     const { info } = this.#link;
-    if (info === null || info.interests === null) return null;
+    if (this.#core.role === 'leaf' || info === null || info.interests === null) return null;
     // Skip the node records of other leaves, of which there may be 100,000.
     const nodes = [
       info.node,

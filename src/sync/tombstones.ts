@@ -34,8 +34,6 @@ export type Wait =
   | { readonly for: 'member'; readonly node: string; readonly isMet: boolean }
   /** Its record has causal context, which is pruned when a round completes. */
   | { readonly for: 'residue' }
-  /** This node is a leaf, and a member must report the tombstone as stable. */
-  | { readonly for: 'word' }
   | MarkWait;
 
 interface HeldTombstone {
@@ -205,6 +203,8 @@ export class Tombstones {
    * ⚑ leaf-stable: the peer relies on the reply, so the conditions are as strict as for dropping a tombstone here.
    */
   answerStable(link: Link, dots: Uint8Array): void {
+    // Nodes ask only members.
+    if (this.#core.role === 'leaf') return;
     const stable = new Clock();
     const others = this.others();
     let count = 0;
