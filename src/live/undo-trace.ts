@@ -7,7 +7,8 @@
  *     the first undo restores 5, and the second leaves 5 alone
  *
  * Writes are recognised by their dots, so another user's write of an equal value counts as a change. In a follower tab,
- * a pending write has a placeholder dot. It is recognised by its value until its real dot is known.
+ * a pending write has a placeholder dot. It is recognised by its value until a check finds its real dot. Limitation:
+ * if somebody writes an equal value before that check, their write is taken for this tab's.
  */
 import type { Dot } from '../../crdts/dot.ts';
 import { type Path, typeOf } from '../../crdts/path.ts';

@@ -109,12 +109,11 @@ test("a follower tab leaves another tab's changes alone", async () => {
   const { leader, follower } = await followerTab('two tabs');
   const history = undoHistory(follower, { groupMs: 0 });
   await follower.batch(() => {
-    for (const key of ['mine', 'changed', 'same']) follower.register(key).set(1);
+    for (const key of ['mine', 'changed']) follower.register(key).set(1);
     for (const key of ['added', 'reset']) follower.counter(key).add(2);
   });
   await leader.batch(() => {
     leader.register('changed').set(2);
-    leader.register('same').set(1);
     leader.counter('reset').reset();
     for (const key of ['added', 'reset']) leader.counter(key).add(10);
   });
@@ -124,7 +123,6 @@ test("a follower tab leaves another tab's changes alone", async () => {
     ['added', 'counter', 10],
     ['changed', 'register', 2],
     ['reset', 'counter', 10],
-    ['same', 'register', 1],
   ]);
 });
 
@@ -283,6 +281,15 @@ describe("other people's changes", () => {
     expect(a.register('x').get()).toBe(5);
     void history.undo();
     expect([contents(a), history.canUndo.get()]).toEqual([[['x', 'register', 5]], false]);
+  });
+
+  test('a value that somebody has written again stays', () => {
+    const { a, b, history, sync } = pair();
+    for (const store of [a, b]) {
+      void store.register('x').set(1);
+      sync();
+    }
+    expect([history.undo(), a.register('x').get()]).toEqual([undefined, 1]);
   });
 
   test('undoing a write uncovers a concurrent one', () => {

@@ -1,37 +1,72 @@
-/** In-memory stores that support `hearsay/live` and sync only when the test says so. A batch is not rolled back. */
+/**
+ * In-memory stores that support `hearsay/live` and sync only when the test says so. A sync brings everything at once,
+ * so their source shows the store as it is. A batch that throws is not rolled back.
+ */
 import { actorFrom } from '../../crdts/dot.ts';
+import { type Host, removalsUnder } from '../../crdts/host.ts';
+import type { Path } from '../../crdts/path.ts';
+import type { Entry } from '../../crdts/record.ts';
 import type { Edit } from '../../crdts/records.ts';
 import { Replica } from '../../crdts/replica.ts';
+import type { StepListener, WriteListener } from '../../src/live/source.ts';
 import type { Write } from '../../src/node/write.ts';
 import type { AppStore } from '../../src/store/app-store.ts';
-import { observed, type ObserverSlot } from '../../src/store/observer.ts';
-import { removalsUnder } from '../../crdts/host.ts';
 
 const DONE = Promise.resolve() as unknown as Write;
 
 class ManualReplica extends Replica {
-  readonly #slot: ObserverSlot = { store: this as never };
+  readonly #stepListeners = new Set<StepListener>();
+  readonly #writeListeners = new Set<WriteListener>();
+  #before: Map<Path, readonly Entry[]> | null = null;
 
   constructor(number: number) {
     super({ actor: actorFrom(new Uint8Array(8).fill(number)), nowMs: () => 1_000 });
     const { host } = this;
     const apply = host.write.bind(host);
-    const write = (edits: readonly Edit[]): Write => observed(this.#slot, edits, () => (apply(edits), DONE));
-    Object.assign(host, {
-      slot: this.#slot,
-      write,
-      removeUnder: (prefix: string) => write(removalsUnder(host, prefix)),
-      batch: (compose: () => unknown) => observed(this.#slot, null, () => (compose(), DONE)),
-    });
+    const write = (edits: readonly Edit[]): Write =>
+      this.batch(() => {
+        for (const { path } of edits) if (!this.#before?.has(path)) this.#before?.set(path, host.entries(path));
+        apply(edits);
+      });
+    const removeUnder = (prefix: Path): Write => write(removalsUnder(host, prefix));
+    Object.assign(host, { slot: { store: this, observer: this.#sourceOver(host) }, write, removeUnder });
+  }
+
+  #sourceOver(host: Host<void>): object {
+    const isWriting = (): boolean => this.#before !== null;
+    const listen =
+      <Listener>(listeners: Set<Listener>) =>
+      (listener: Listener) => (listeners.add(listener), () => listeners.delete(listener));
+    return {
+      store: this,
+      isLoading: false,
+      isSettled: true,
+      get isWriting() {
+        return isWriting();
+      },
+      entries: host.entries.bind(host),
+      scan: host.scan.bind(host),
+      onStep: listen(this.#stepListeners),
+      onWrite: listen(this.#writeListeners),
+    };
   }
 
   batch(compose: (store: unknown) => unknown): Write {
-    return observed(this.#slot, null, () => (compose(this), DONE));
+    if (this.#before !== null) return (compose(this), DONE);
+    const before = (this.#before = new Map());
+    try {
+      compose(this);
+    } finally {
+      this.#before = null;
+    }
+    for (const listener of [...this.#writeListeners]) listener(before);
+    for (const listener of [...this.#stepListeners]) listener([...before.keys()]);
+    return DONE;
   }
 
   pull(other: Replica): void {
     this.merge(other.changesSince(this.clock));
-    this.#slot.observer?.pathsChanged(null);
+    for (const listener of [...this.#stepListeners]) listener(null);
   }
 }
 
