@@ -6,6 +6,7 @@ import { endOfName, endOfPrefix, keyPrefix, keysPrefix, nameAt, type Path, typed
 import { type Entry, liveEntries } from '../../crdts/record.ts';
 import { Cursor, type Hub } from '../live/hub.ts';
 import type { Follow } from '../live/live.ts';
+import { declareCollection } from '../live/row-keys.ts';
 import type { Records } from '../live/tree.ts';
 import type { Definition } from './definition.ts';
 import { Leftovers } from './leftovers.ts';
@@ -41,6 +42,7 @@ export class Table {
     this.#cursor = new Cursor(hub, this.#prefix);
     this.#reader = new RowReader(definition);
     this.#leftovers = new Leftovers(hub.source);
+    declareCollection(hub.source, definition.name);
   }
 
   /** Returns the path of a row's map. Throws `PathTooLong`. */
