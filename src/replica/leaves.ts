@@ -59,14 +59,12 @@ export class Leaves {
   }
 
   /**
-   * Call when a leaf's link is accepted. If its node has another link, one of them is dead or leads to a copy of its
-   * store. Both then get frequent heartbeats, which show that.
+   * Call when a leaf's link is accepted. If its node has `others`, one of the links is dead or leads to a copy of its
+   * store. They all then get frequent heartbeats, which show that.
    */
-  met(link: Link, nowMs: number): void {
-    const { links, pace } = this.#parts.core;
-    for (const other of links.values()) {
-      if (other === link || other.info?.node !== link.info?.node) continue;
-      link.hurriedUntilMs = nowMs + pace.silenceMs;
+  met(link: Link, others: readonly Link[], nowMs: number): void {
+    for (const other of others) {
+      link.hurriedUntilMs = nowMs + this.#parts.core.pace.silenceMs;
       other.hurriedUntilMs = link.hurriedUntilMs;
     }
   }

@@ -34,6 +34,9 @@ export class Links {
   /** The links to leaves by their actors, and the reverse. */
   readonly #byActor = new Map<Actor, Link>();
   readonly #actors = new Map<Link, Actor>();
+  /** The links by the ids of their nodes, and the reverse. The arrays are replaced, never changed. */
+  readonly #byNode = new Map<string, readonly Link[]>();
+  readonly #nodes = new Map<Link, string>();
 
   get(id: LinkId): Peer | undefined {
     return this.#peers.get(id);
@@ -52,12 +55,19 @@ export class Links {
     this.awake.delete(peer);
     this.parking?.closed(peer.link);
     this.#forgetActor(peer.link);
+    this.#forgetNode(peer.link);
   }
 
-  /** Call when the peer's actor may have changed. */
-  noteActor(link: Link): void {
-    const { actor } = link;
-    if (link.rights === null || actor === null || link.state === 'closed' || this.#actors.get(link) === actor) return;
+  /** Call when the peer's node id or actor may have changed. A leaf changes both when it adopts a writer id. */
+  noteIdentity(link: Link): void {
+    const { actor, info } = link;
+    if (info === null || link.state === 'closed') return;
+    if (this.#nodes.get(link) !== info.node) {
+      this.#forgetNode(link);
+      this.#nodes.set(link, info.node);
+      this.#byNode.set(info.node, [...this.to(info.node), link]);
+    }
+    if (link.rights === null || actor === null || this.#actors.get(link) === actor) return;
     this.#forgetActor(link);
     this.#actors.set(link, actor);
     this.#byActor.set(actor, link);
@@ -67,6 +77,20 @@ export class Links {
     const actor = this.#actors.get(link);
     this.#actors.delete(link);
     if (actor !== undefined && this.#byActor.get(actor) === link) this.#byActor.delete(actor);
+  }
+
+  #forgetNode(link: Link): void {
+    const node = this.#nodes.get(link);
+    if (node === undefined) return;
+    this.#nodes.delete(link);
+    const others = this.to(node).filter((other) => other !== link);
+    if (others.length > 0) this.#byNode.set(node, others);
+    else this.#byNode.delete(node);
+  }
+
+  /** The open links to this node. A link is listed once its hello has been handled. */
+  to(node: string): readonly Link[] {
+    return this.#byNode.get(node) ?? [];
   }
 
   isOfLeaf(actor: Actor): boolean {

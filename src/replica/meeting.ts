@@ -28,6 +28,7 @@ import type { Link, PeerInfo } from '../sync/link.ts';
 import type { Comparing } from './comparing.ts';
 import type { ClusterState } from './joining.ts';
 import type { Leaves } from './leaves.ts';
+import type { Links } from './links.ts';
 import type { Reach } from './reach.ts';
 import type { Liveness } from './liveness.ts';
 
@@ -63,6 +64,7 @@ export interface MeetingParts {
   readonly comparing: Comparing;
   readonly cluster: ClusterState;
   readonly leaves: Leaves;
+  readonly links: Links;
   readonly reach: Reach;
   readonly liveness: Liveness;
   /** The node's display name. */
@@ -227,8 +229,8 @@ export class Meeting {
   #isKept(link: Link, { node, nonce }: PeerInfo, now: Now): boolean {
     const isDialer = this.#dialled.has(link);
     const isMineTheLesser = this.#core.identity.node < node;
-    for (const other of this.#core.links.values()) {
-      if (other === link || other.info?.node !== node || other.info.nonce !== nonce) continue;
+    for (const other of this.#parts.links.to(node)) {
+      if (other.info?.nonce !== nonce) continue;
       const isNewerBetter =
         isDialer === this.#dialled.has(other) ||
         isDialer === isMineTheLesser ||

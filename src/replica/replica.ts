@@ -259,6 +259,7 @@ export class Replica implements ReplicaCore {
       comparing: this.#comparing,
       cluster: this.#cluster,
       leaves: this.#leaves,
+      links: this.#links,
       reach: this.#reach,
       liveness: this.#liveness,
       name: options.name,
@@ -591,7 +592,7 @@ export class Replica implements ReplicaCore {
     if (peer.link.state !== 'closed') this.#ownEvents.checkActor(peer.link);
     this.#liveness.taken(peer.link, now);
     if (peer.link.info?.role === 'member') this.#requests.heard(peer.link.info.node);
-    this.#links.noteActor(peer.link);
+    this.#links.noteIdentity(peer.link);
     // Visiting every link after each leaf's message would take quadratic time.
     this.#advance(now, this.#links.isCrowded && peer.link.info?.role !== 'member' ? peer : undefined);
     return true;
@@ -738,7 +739,7 @@ export class Replica implements ReplicaCore {
 
   #onMet(link: Link, hello: Hello): void {
     if (hello.role === 'member') this.#links.members.add(link);
-    else this.#leaves.met(link, this.#now.monoMs);
+    else this.#leaves.met(link, this.#links.to(link.info?.node ?? ''), this.#now.monoMs);
     link.mayRest = hello.rests === true && hello.role !== this.#core.role;
     this.#writerIds?.met(link);
     this.#comparing.begin(link, hello);
