@@ -18,6 +18,7 @@ import type { Duplex } from 'node:stream';
 import { type ClientOptions, type ServerOptions, WebSocket, WebSocketServer } from 'ws';
 import { HearsayError } from '../../crdts/error.ts';
 import { reasonOf } from '../system/network-reason.ts';
+import { Admissions } from './admissions.ts';
 import { CLOSE_STATUS, closed, closeText, endOf } from './close-frame.ts';
 import {
   BUFFER_BYTES_MAX,
@@ -115,6 +116,9 @@ export function attachSyncServer(server: Server, options: SyncServerOptions): Sy
     noServer: true,
     handleProtocols: ([first = '']) => first,
   });
+  // Separate queues, so that a connection that is open does not wait behind those that are not.
+  const upgrades = new Admissions();
+  const firstMessages = new Admissions();
   const count = (refusal: Refusal): void => void refused[refusal]++;
 
   const upgrade = (request: IncomingMessage, socket: Duplex, head: Buffer): void => {
@@ -142,11 +146,14 @@ export function attachSyncServer(server: Server, options: SyncServerOptions): Sy
         `This node requires the sub-protocol ${SUBPROTOCOL}.`,
       );
     }
-    if (sockets.clients.size >= connectionsMax)
+    if (sockets.clients.size + upgrades.size >= connectionsMax)
       return refuse('tooMany', '503 Service Unavailable', 'Refused', 'Too many connections.');
-    sockets.handleUpgrade(request, socket, head, (webSocket) => {
-      accept(new WsConnection(webSocket, socket, addressOf(request), bufferBytesMax, () => count('badMessage')));
-    });
+    upgrades.add(socket, () =>
+      sockets.handleUpgrade(request, socket, head, (webSocket) => {
+        firstMessages.holdInput(socket);
+        accept(new WsConnection(webSocket, socket, addressOf(request), bufferBytesMax, () => count('badMessage')));
+      }),
+    );
   };
   const clientError = (_error: Error, socket: Duplex & { bytesWritten?: number }): void => {
     count('garbage');
@@ -172,6 +179,7 @@ export function attachSyncServer(server: Server, options: SyncServerOptions): Sy
     close() {
       server.off('upgrade', upgrade);
       server.off('clientError', clientError);
+      upgrades.close();
       sockets.close();
       lastWords.close();
       for (const webSocket of [...sockets.clients, ...lastWords.clients]) webSocket.terminate();
