@@ -63,12 +63,7 @@ export interface NodeEvents {
   readonly failed: (error: HearsayError, lostCount: number) => void;
 }
 
-type NodeReplica = ReplicaCore & {
-  readonly engine: Engine;
-  readonly removals: Removals;
-  readonly hasMember: boolean;
-  askForClock(now: Now): void;
-};
+type NodeReplica = ReplicaCore & { readonly engine: Engine; readonly removals: Removals; readonly hasMember: boolean };
 
 export interface NodeOptions {
   readonly storage: Storage;
@@ -360,10 +355,6 @@ export class Node {
   /** The replica's state for the queries in src/inspect. */
   subject(): Subject {
     return this.#replica.subject(now());
-  }
-
-  askForClock(): void {
-    this.#run(() => this.#replica.askForClock(now()));
   }
 
   /** True if some local value is known to be corrupt and no peer has supplied the correct one yet. */

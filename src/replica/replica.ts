@@ -872,17 +872,10 @@ export class Replica implements ReplicaCore {
   awaitClock(clock: Clock, isWhole: boolean, deadlineMs: number, now: Now): RequestId {
     this.#enter(now);
     const request = this.#requests.clock(clock, isWhole, deadlineMs, now, this.#batches.durable);
-    if (this.#requests.size > 0) this.askForClock(now);
+    if (this.#core.role === 'leaf' && this.#requests.size > 0)
+      for (const link of this.#links.members) this.#heartbeats.askForClock(link);
     this.#advance(now);
     return request;
-  }
-
-  /** On a leaf: has the members bring its clock up to date, also with events outside its prefixes. */
-  askForClock(now: Now): void {
-    if (this.#core.role !== 'leaf') return;
-    this.#enter(now);
-    for (const link of this.#links.members) this.#heartbeats.askForClock(link);
-    this.#advance(now);
   }
 
   get isDoubtful(): boolean {

@@ -46,14 +46,16 @@ import type { Subject } from '../inspect/subject.ts';
 import type { Snapshot } from '../storage/contract.ts';
 import { reportOf, type Verified, verify } from '../inspect/verify.ts';
 import { fromBase64Url, toBase64Url } from '../system/base64url.ts';
+import type { Quorum } from '../node/quorum.ts';
 import { inTurns, nextTurn } from '../node/turns.ts';
 import { PATH_BUCKETS } from '../repair/fingerprint.ts';
 import { decodePosition, encodePosition } from '../replica/feed.ts';
+import { freshenClock } from './fresh-clock.ts';
 
 export interface InspectorHost {
   subject(): Subject;
-  /** An idle leaf keeps an old clock. This brings it up to date soon, so that a repeated comparison agrees. */
-  askForClock?(): void;
+  /** Absent for a read-only store. */
+  readonly quorum?: Quorum;
   /** Runs `read` when no batch is open, and resolves once the data it read is durable. */
   batchClosed<Value>(read: () => Value): Promise<Value>;
   /** Returns a snapshot that includes all earlier writes. The caller must close it. */
@@ -129,15 +131,23 @@ export class Inspector {
     return this.#host.batchClosed(() => pending(this.#host.subject(), options));
   }
 
-  /** Reports the events that this store has seen, by actor and node. */
+  /**
+   * Reports the events that this store has seen, by actor and node. For the first page, a connected leaf waits up to 3 s
+   * for its members to bring its clock up to date.
+   */
   async clock(options: PageOptions = {}): Promise<ClockAnswer> {
     checkPage(options);
-    this.#host.askForClock?.();
+    if (options.after === undefined) await this.#freshenClock();
     return this.#host.batchClosed(() => {
       const subject = this.#host.subject();
       const clock = toBase64Url(encodePosition(subject.engine.clock));
       return { clock, ...clockReport(subject, options) };
     });
+  }
+
+  async #freshenClock(): Promise<void> {
+    const { quorum } = this.#host;
+    if (quorum !== undefined) await freshenClock(this.#host.subject(), quorum);
   }
 
   /**
@@ -155,9 +165,10 @@ export class Inspector {
 
   /**
    * Scans the whole store and returns a digest for each of 256 buckets. Use it to compare stores whose clocks are
-   * equal. Throws `RecordDamaged`.
+   * equal. On a leaf, it first waits like `clock`. Throws `RecordDamaged`.
    */
   async digests({ signal }: SlowOptions = {}): Promise<BucketDigests> {
+    await this.#freshenClock();
     return this.#slowly(bucketDigests(this.#host.subject()), signal);
   }
 

@@ -244,7 +244,7 @@ export class Store extends Handles<Write> {
     this.#watches = new Watches(node, replica.engine, replica.bases);
     this.#inspector = platform.inspector({
       subject: () => node.subject(),
-      askForClock: () => node.askForClock(),
+      quorum: node.quorum,
       batchClosed: (read) => node.batchClosed(read),
       snapshot: () => this.#snapshot(),
       repair: () => node.change((core, at) => core.repair(at)),

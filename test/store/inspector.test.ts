@@ -2,7 +2,8 @@
 import { describe, expect, test, vi } from 'vitest';
 import { memoryStorage } from '../../src/storage/memory.ts';
 import { type ExplainedRecord, type OpenOptions, openReadOnly, type Store } from '../../src/index.ts';
-import { afterEachTidy, codeOf, later, openStore, temporaryDir, until } from '../support/stores.ts';
+import { type Proxy, startProxy } from '../support/proxy.ts';
+import { afterEachTidy, codeOf, later, openStore, QUICK, temporaryDir, until } from '../support/stores.ts';
 
 afterEachTidy();
 
@@ -422,3 +423,46 @@ test.each([{ entries: 0 }, { entries: 100_001 }, { entries: 1, bytes: 10 }, {}, 
     });
   },
 );
+
+describe('the clock of an idle leaf', () => {
+  /** The member has written outside the leaf's prefixes since it parked their link. */
+  async function parked(): Promise<{ member: Store; leaf: Store; proxy: Proxy }> {
+    const pace = { ...QUICK, silenceMs: 60_000 };
+    const proxy = await startProxy(0);
+    const member = await named('member', { pace, addresses: [proxy.url] });
+    proxy.targetPort = member.port as number;
+    const leaf = await named('leaf', { role: 'leaf', interests: ['user:'], join: [proxy.url], pace });
+    later(() => proxy.close());
+    await leaf.synced();
+    // A write may find the link awake, and then reaches the leaf's clock.
+    do {
+      await until(() => member.status().links[0]?.state === 'equal');
+      await member.register('elsewhere').set(1);
+    } while (member.status().links[0]?.state !== 'equal');
+    expect(leaf.status().clock).not.toBe(member.status().clock);
+    return { member, leaf, proxy };
+  }
+
+  test('is up to date in the first answer over HTTP, so writes to other keys are no difference', async () => {
+    const { member, leaf } = await parked();
+    const { clock } = (await (await fetch(`${leaf.address}/v1/clock`)).json()) as { clock: string };
+    expect(await member.inspect().differences(clock)).toMatchObject({ items: [], events: 0 });
+  });
+
+  test('is up to date in the first digests', async () => {
+    const { member, leaf } = await parked();
+    expect((await leaf.inspect().digests()).before).toBe((await member.inspect().digests()).before);
+  });
+
+  test('is reported as it is if the member does not answer, or the leaf is offline', async () => {
+    const { leaf, proxy } = await parked();
+    const before = leaf.status().clock;
+    proxy.freeze();
+    expect((await leaf.inspect().clock()).hash).toBe(before);
+    expect(leaf.status().counts['quorum: not reached in time']).toBe(1);
+    proxy.cut();
+    await until(() => leaf.status().links.every(({ role }) => role !== 'member'));
+    await leaf.inspect().clock();
+    expect(leaf.status().counts['quorum: not reached in time']).toBe(1);
+  }, 15_000);
+});

@@ -266,11 +266,14 @@ test('diff with a leaf that holds a part says so, and speaks of no loss', async 
   const leaf = await startNode(['--dir', join(dir, 'leaf'), '--name', 'leaf', ...leafArgs]);
   try {
     await hearsay(['set', 'user:1', 'Ann'], member);
-    await hearsay(['set', 'elsewhere', '1'], member);
-    const differ = (): Promise<Outcome> => run(['diff', member.url, leaf.url]);
     await until(async () => (await hearsay(['get', 'user:1'], leaf)).code === 0);
-    await until(async () => (await differ()).err.includes('member and leaf have seen the same'));
-    const { code, out, err } = await differ();
+    await until(async () => {
+      const { links } = (await (await fetch(`${member.url}/v1/status`)).json()) as { links: { state: string }[] };
+      return links[0]?.state === 'equal';
+    });
+    // The leaf is idle, so the member does not tell it of this write.
+    await hearsay(['set', 'elsewhere', '1'], member);
+    const { code, out, err } = await run(['diff', member.url, leaf.url]);
     expect([code, out]).toEqual([0, '']);
     expect(err).toMatch(/which is expected if a leaf holds only some prefixes/);
     expect(err).not.toContain('lost');
