@@ -51,7 +51,7 @@ export class Leaves {
   /** Grants a leaf its rights after its hello. Returns the reason to refuse the link, or null to accept it. */
   admit(link: Link): readonly [code: string, reason: string] | null {
     const { core, memberParts } = this.#parts;
-    if (link.info?.role !== 'leaf' || memberParts === null) return null;
+    if (core.role === 'leaf' || link.info?.role !== 'leaf' || memberParts === null) return null;
     const grant = link.proven?.grant ?? null;
     link.rights = new memberParts.LeafRights(link.info.node, grant, core.identity);
     if (!link.rights.covers(link.info.interests)) return OUTSIDE_GRANT;
@@ -81,15 +81,16 @@ export class Leaves {
 
   /** Closes the links of leaves whose token was revoked. It is cheap if none was. */
   advance(): void {
-    if (!this.#isAnyRevoked) return;
+    const { core } = this.#parts;
+    if (core.role === 'leaf' || !this.#isAnyRevoked) return;
     this.#isAnyRevoked = false;
-    for (const link of [...this.#parts.core.links.values()])
-      if (this.#isRevoked(link)) this.#parts.hangUp(link, ...REVOCATION);
+    for (const link of [...core.links.values()]) if (this.#isRevoked(link)) this.#parts.hangUp(link, ...REVOCATION);
   }
 
   /** Closes the link and returns true if the leaf's token has expired. */
   endExpired(link: Link, wallMs: number): boolean {
-    const expiresMs = link.rights?.grant?.expiresMs ?? Number.POSITIVE_INFINITY;
+    if (link.rights === null) return false;
+    const expiresMs = link.rights.grant?.expiresMs ?? Number.POSITIVE_INFINITY;
     if (wallMs < expiresMs) return false;
     this.#parts.hangUp(link, ...EXPIRY);
     return true;

@@ -12,5 +12,6 @@ export interface Peer {
   readonly link: Link;
   readonly sender: Sender;
   readonly receiver: Receiver;
-  readonly traces: Traces;
+  /** Null on a leaf. */
+  readonly traces: Traces | null;
 }

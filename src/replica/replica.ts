@@ -373,7 +373,7 @@ export class Replica implements ReplicaCore {
     for (const { actor, n } of written) dots.add(actor, n, n);
     const message = { type: 'trace', shard, dots: encodeClock(dots), context } as const;
     for (const { link, traces } of this.#links.awake) {
-      if (link.isReady && link.info?.role === 'member' && traces.mayTell()) link.say(message, this.#core.batch());
+      if (link.isReady && link.info?.role === 'member' && traces?.mayTell()) link.say(message, this.#core.batch());
     }
   }
 
@@ -537,7 +537,7 @@ export class Replica implements ReplicaCore {
     const receiver = new Receiver(this.#core, link, intake, this.#memberParts?.LeafTrust ?? null);
     // The hello carries the wall clock, so it counts as the first heartbeat.
     link.beatMs += 1_000 * this.#core.detector.heartbeatS;
-    this.#links.add({ link, sender, receiver, traces: new Traces() });
+    this.#links.add({ link, sender, receiver, traces: this.#core.role === 'member' ? new Traces() : null });
     this.#meeting.opened(link, isDialer, now, expected);
     link.pump(this.#batches.durable, now.monoMs);
   }
@@ -675,7 +675,7 @@ export class Replica implements ReplicaCore {
       case 'complete':
         return this.#takeData(peer, message, number);
       case 'ack':
-        peer.traces.acknowledged();
+        peer.traces?.acknowledged();
         return sender.acknowledged(message.upTo, message.refused, now);
       case 'arrived':
         return sender.arrived(message.upTo);
@@ -711,7 +711,7 @@ export class Replica implements ReplicaCore {
         return this.#core.forwarding.secondHop?.told(link, message);
       case 'trace':
         checkIsMember(link);
-        return peer.traces.expect(decodeClock(message.dots), message.context);
+        return peer.traces?.expect(decodeClock(message.dots), message.context);
       case 'presence':
         return this.#presence.heard(link, message, now);
       case 'seat':
@@ -778,7 +778,7 @@ export class Replica implements ReplicaCore {
       if (path.startsWith(SYSTEM)) this.#noticeActors(link);
     }
     this.#links.forward(this.#core, records, link, this.#now.monoMs);
-    for (const context of this.#links.get(link.id)?.traces.arrived(records) ?? [])
+    for (const context of this.#links.get(link.id)?.traces?.arrived(records) ?? [])
       this.#effects.push({ type: 'traced', node: link.info?.node ?? '', context });
     if (latest === 0 || this.#writing.observe(latest)) return;
     this.#counts.count('timestamps too far ahead');
@@ -989,6 +989,8 @@ export class Replica implements ReplicaCore {
   }
 
   noteToken(token: TokenEntry, now: Now): void {
+    // Tokens are made with the cluster key, which only members have.
+    if (this.#core.role === 'leaf') return;
     this.#enter(now);
     this.#writing.ensureActor();
     this.#leaves.tokens.note(token, (edit) => this.#writing.apply(edit), now.wallMs);
