@@ -43,7 +43,7 @@ beforeAll(() => {
   app = mkdtempSync(join(tmpdir(), 'hearsay-docs-'));
   mkdirSync(join(app, 'node_modules'));
   symlinkSync(repository, join(app, 'node_modules', 'hearsay'), 'junction');
-  for (const name of ['yjs', '@automerge'])
+  for (const name of ['yjs', '@automerge', 'zod'])
     symlinkSync(join(repository, 'node_modules', name), join(app, 'node_modules', name), 'junction');
   writeFileSync(join(app, 'package.json'), '{"type": "module"}');
 });
@@ -55,6 +55,9 @@ describe('TypeScript in the documents', () => {
   /** The line that a snippet prints; null for one that prints nothing. The first goes on watching for ever after it. */
   const expected: readonly (readonly [document: string, line: string | null])[] = [
     ['README.md', "hello [ 'milk' ]"],
+    ['docs/guides/APPS.md', '[ 0, 2 ]'],
+    ['docs/guides/APPS.md', "[ 'Rice', 'Tea' ]"],
+    ['docs/guides/APPS.md', 'tea'],
     ['docs/guides/CLIENT.md', "greeting register { at: 1970-01-01T00:00:00.000Z, text: 'hello' }"],
     ['docs/guides/DOCUMENTS.md', null],
     ['docs/guides/DOCUMENTS.md', 'Tea'],
