@@ -420,7 +420,8 @@ export class Engine extends Records {
   receive(all: readonly SentRecord[], advertised: DotSet, ahead: Clock): void {
     for (const record of all) if (record.isPartial) this.#receivePartial(record);
     const records = all.filter(({ isPartial }) => !isPartial);
-    if (records.length === 0) return;
+    // A partial record does not keep the sender's clock, but the rest of its batch may still be missing.
+    if (records.length === 0) return all.length > 0 ? this.#uncover(ahead) : undefined;
     const unsent = ahead.clone();
     // Exclude omitted dots too. If the sender is wrong to assume that the clock has one, this replica must not claim to
     // have seen it.

@@ -87,6 +87,8 @@ export class Records {
   readonly #rows: OrderedStore<Row>;
   #revision: object | undefined;
   readonly lists = new Lists();
+  /** Called before the dots of a record change. With `isPrefix`, a removal is about to hide all records under `path`. */
+  declare changing?: ((path: Path, isPrefix?: boolean) => void) | undefined;
   protected readonly dots: DotPaths;
   protected readonly tombstoneDots: OrderedStore<null>;
 
@@ -261,7 +263,10 @@ export class Records {
   /** The only method that changes a row. It updates the dot index and the tombstone index with it. */
   protected write(path: Path, before: Row, after: Row): void {
     this.#revision = undefined;
-    if (before.entries !== after.entries) this.lists.written(path, before.entries, after.entries);
+    if (before.entries !== after.entries) {
+      this.changing?.(path);
+      this.lists.written(path, before.entries, after.entries);
+    }
     this.put(path, before, after);
     // Kept entries normally precede new ones, in their old order. An entry out of order is just unindexed and indexed
     // again.

@@ -29,6 +29,7 @@ import { type Replicate, Write } from '../node/write.ts';
 import { requiredCount } from '../quorum/levels.ts';
 import { Draft, type DraftBase } from '../store/draft.ts';
 import { Drafting } from '../store/drafting.ts';
+import type { ObserverSlot } from '../store/observer.ts';
 import type { Demand, WritingHost } from '../store/store-host.ts';
 import { intentOf } from './intent.ts';
 import type { Successor, Kept } from './own-writes.ts';
@@ -71,6 +72,7 @@ export class Following implements WritingHost, Successor {
   #source: Source = NOTHING;
   readonly #send: (message: ToLeader) => void;
   readonly #demand: Demand;
+  readonly #slot: ObserverSlot;
   /** The unanswered writes, by number, in order. */
   #pending = new Map<number, Pending>();
   readonly #asked = new Map<number, Asked>();
@@ -89,7 +91,8 @@ export class Following implements WritingHost, Successor {
   memberCount: number | null = null;
 
   /** `demand` is the default for writes that specify none. */
-  constructor(tab: string, demand: Demand, send: (message: ToLeader) => void) {
+  constructor(tab: string, demand: Demand, slot: ObserverSlot, send: (message: ToLeader) => void) {
+    this.#slot = slot;
     this.#demand = demand;
     this.#tab = tab;
     this.#send = send;
@@ -347,6 +350,8 @@ export class Following implements WritingHost, Successor {
     this.#pending.delete(done.number);
     this.#uncover();
     pending.done(done);
+    // An operation id may turn out to be a repeat, which changes nothing.
+    if ('error' in done || pending.order.operationId) this.#slot.observer?.withdrawn?.(pending.edits);
     this.#wakeFlushed();
   }
 
@@ -368,15 +373,10 @@ export class Following implements WritingHost, Successor {
   end(error: HearsayError): void {
     this.#end = error;
     this.#isHeld = false;
-    for (const { done, order } of [...this.#pending.values()]) {
-      const { code, message, facts } = error;
-      done({ number: order.number, error: { code, message, facts } });
-    }
-    this.#pending.clear();
-    this.#uncover();
+    for (const number of this.#pending.keys()) this.#done({ number, error });
     for (const { reject } of this.#asked.values()) reject(error);
     this.#asked.clear();
-    for (const resolve of this.#flushWaiters.splice(0)) resolve();
+    this.#wakeFlushed();
   }
 }
 

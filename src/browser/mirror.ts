@@ -18,6 +18,7 @@ import { type Birth, Database, type DatabaseOptions, isCleared } from '../storag
 import { type Frame, type Marks, RollingLog } from '../storage/indexeddb/rolling-log.ts';
 import { RemovalNotes } from '../replica/removal-notes.ts';
 import { ClockBases } from '../sync/clock-bases.ts';
+import type { KeyHook } from '../store/observer.ts';
 import type { Watched } from '../store/watches.ts';
 import { savedIdentity } from '../cluster/identity.ts';
 import { pathsOf } from '../replica/holding.ts';
@@ -37,7 +38,7 @@ export class Mirror {
   #reading: Promise<void> | undefined;
   #isBehind = false;
 
-  /** `changed` is called with the changed paths, or with null if there are too many to list. */
+  /** `changed` is called after each update with the changed paths, or with null if there are too many to list. */
   constructor(options: DatabaseOptions, changed: (paths: readonly Path[] | null) => void) {
     this.#database = new Database(options);
     this.#changed = changed;
@@ -99,9 +100,14 @@ export class Mirror {
    */
   take(frames: readonly Pick<Frame, 'number' | 'bytes'>[]): boolean {
     if (this.#reading !== undefined || (frames[0]?.number ?? 0) > this.#log.next) return false;
-    for (const { number, bytes } of frames) if (number === this.#log.next) this.#log.load(number, bytes, this.#memory);
+    for (const { number, bytes } of frames) if (number === this.#log.next) this.#load(number, bytes);
     this.#tell();
     return true;
+  }
+
+  #load(number: number, bytes: Uint8Array): void {
+    this.#memory.changing?.('');
+    this.#log.load(number, bytes, this.#memory);
   }
 
   /** Reads the missing frames from the database. Throws `StorageFailed` or `StorageCleared`. */
@@ -144,7 +150,7 @@ export class Mirror {
   }
 
   async #readFrom(last: number): Promise<void> {
-    await this.#database.read(last, (number, bytes) => this.#log.load(number, bytes, this.#memory));
+    await this.#database.read(last, (number, bytes) => this.#load(number, bytes));
     this.#log.loaded();
   }
 
@@ -157,7 +163,7 @@ export class Mirror {
     this.#memory.hasNoted = false;
     // A sliced removal has started to hide records, or the contents were reloaded.
     if (hasNoted || changed === null) this.lists.forget('');
-    if (changed === null || changed.size > 0) this.#changed(changed === null ? null : this.#withoutLetGo([...changed]));
+    this.#changed(changed && this.#withoutLetGo([...changed]));
   }
 
   /**
@@ -193,7 +199,8 @@ export const watchedIn = (mirror: Mirror): Watched => ({
 });
 
 /** Tracks which records have changed. The log also repeats unchanged entries. */
-class NotingStore extends MemoryStore {
+class NotingStore extends MemoryStore implements KeyHook {
+  declare changing: KeyHook['changing'];
   changed: Set<Path> | null = new Set();
   /** True if the notes of removals in progress have changed. */
   hasNoted = false;
@@ -207,6 +214,7 @@ class NotingStore extends MemoryStore {
   override put(key: Key, value: Uint8Array): void {
     const before = this.get(key);
     if (before !== undefined && isEqual(before, value)) return;
+    this.changing?.(key, value);
     super.put(key, value);
     this.#note(key, before, value);
   }
@@ -214,6 +222,7 @@ class NotingStore extends MemoryStore {
   override delete(key: Key): void {
     const before = this.get(key);
     if (before === undefined) return;
+    this.changing?.(key);
     super.delete(key);
     this.#note(key, before);
   }

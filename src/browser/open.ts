@@ -4,6 +4,7 @@
  */
 import { memoryStorage } from '../storage/memory.ts';
 import type { Config, OpenOptions } from '../node/options.ts';
+import { opened } from '../store/observer.ts';
 import { Store } from '../store/store.ts';
 import { checkOptions, notInBrowser } from './config.ts';
 import { inspectorOf } from './inspector.ts';
@@ -44,8 +45,8 @@ export async function open(options: OpenOptions): Promise<Store> {
     return Store.begin({ ...platformOf(current), ...parts, storage: kept });
   };
   const { storage } = config;
-  if (storage !== null) return begin(storage === 'memory' ? memoryStorage() : storage, {});
-  return (await PageStore.begin(config, begin, own)) as unknown as Store;
+  if (storage !== null) return begin(storage === 'memory' ? memoryStorage() : storage, {}).then(opened);
+  return opened((await PageStore.begin(config, begin, own)) as unknown as Store);
 }
 
 interface Configured {

@@ -19,6 +19,7 @@ import type { PresenceWord } from '../protocol/terms.ts';
 import { Emitter } from '../store/emitter.ts';
 import type { Store, StoreEvents, StoreStatus, SyncedOptions } from '../store/store.ts';
 import type { WritingHost } from '../store/store-host.ts';
+import type { Observed, Observer } from '../store/observer.ts';
 import type { Platform } from '../store/platform.ts';
 import { Watches } from '../store/watches.ts';
 import { Election } from './election.ts';
@@ -112,7 +113,9 @@ export class TabCoordinator {
     } catch (error) {
       throw denied(name, 'BroadcastChannel', error);
     }
-    this.#following = new Following(this.#tab, config.consistency, (message) => this.#channel.send(message));
+    this.#following = new Following(this.#tab, config.consistency, this.host.slot, (message) =>
+      this.#channel.send(message),
+    );
     this.#election = new Election({
       name,
       isWaiting: () => this.#following.isBusy,
@@ -294,19 +297,22 @@ export class TabCoordinator {
     this.#here = { store, host, node, own, leading };
     this.#own = own;
     this.#elsewhere = null;
-    this.host.current = own;
-    const { slot } = this.host;
-    host.slot!.observer = {
-      aroundWrite: (_, run) => run(),
-      pathsChanged: (paths) => slot.observer?.pathsChanged(paths),
-    };
-    slot.observer?.pathsChanged(null);
+    host.slot!.observer = { aroundWrite: (_, run) => run(), pathsChanged: this.#pathsChanged };
+    this.#readFrom(own, host.slot!.observed);
     before?.watches.end(null);
     before?.mirror.close();
     leading.arrived();
     this.tellStatus();
     // The former leader reported newer connection options while the store was opening.
     if (given !== this.#given) this.#election.yield();
+  }
+
+  readonly #pathsChanged: Observer['pathsChanged'] = (paths) => this.host.slot.observer?.pathsChanged(paths);
+
+  #readFrom(host: WritingHost, observed: Observed | undefined): void {
+    this.host.current = host;
+    this.host.slot.observed = observed;
+    this.#pathsChanged(null);
   }
 
   /** Merges a tab's connection options. If they change anything, the store is reopened, here or in another tab. */
@@ -333,7 +339,7 @@ export class TabCoordinator {
       if (this.#elsewhere?.mirror !== mirror) return;
       following.changed();
       watches.batchClosed(paths);
-      this.host.slot.observer?.pathsChanged(paths);
+      this.#pathsChanged(paths);
     });
     const watches = new Watches({ atBatchClose: (callback) => callback(DURABLE) }, watchedIn(mirror), mirror);
     // Use this status until the next leader reports one.
@@ -352,8 +358,7 @@ export class TabCoordinator {
     try {
       await mirror.catchUp();
       following.changed(mirror);
-      this.host.current = following;
-      this.host.slot.observer?.pathsChanged(null);
+      this.#readFrom(following, mirror);
     } finally {
       following.release();
       await before?.store.close().catch(() => {});

@@ -20,6 +20,7 @@
  */
 import { Clock } from '../../crdts/clock.ts';
 import type { Dot } from '../../crdts/dot.ts';
+import type { Engine } from '../../crdts/engine.ts';
 import { HearsayError } from '../../crdts/error.ts';
 import { endOfPrefix, keyRange, type Path, SYSTEM } from '../../crdts/path.ts';
 import { EMPTY_ROW } from '../../crdts/record.ts';
@@ -67,15 +68,9 @@ export class Holding {
   constructor(parts: HoldingParts) {
     this.#parts = parts;
     this.#core = parts.core;
-    const stored = parts.core.engine.store.get(this.#key);
-    const saved = stored === undefined ? [] : (decodeValue(stored) as [Prefixes?, Prefixes?, boolean?]);
+    const saved = savedIn(parts.core.engine);
     this.#wanted = saved[0] === undefined ? parts.core.identity.interests : saved[0];
     this.#leaving = saved[2] === true ? (saved[1] ?? null) : undefined;
-  }
-
-  get #key(): Key {
-    const { shard } = this.#core.engine;
-    return `h${String.fromCharCode(shard >> 8, shard & 0xff)}`;
   }
 
   get wanted(): Prefixes {
@@ -94,10 +89,10 @@ export class Holding {
   }
 
   #save(): void {
-    const { store } = this.#core.engine;
+    const { engine } = this.#core;
     const isLeaving = this.#leaving !== undefined;
     const lists = [this.#wanted, this.#leaving ?? null].map((list) => (list === null ? null : [...list]));
-    store.put(this.#key, encodeValue([...lists, isLeaving]));
+    engine.store.put(keyIn(engine), encodeValue([...lists, isLeaving]));
     this.#parts.touched();
   }
 
@@ -249,6 +244,16 @@ export class Holding {
     this.#save();
   }
 }
+
+const keyIn = ({ shard }: Engine): Key => `h${String.fromCharCode(shard >> 8, shard & 0xff)}`;
+
+function savedIn(engine: Engine): [wanted?: Prefixes, leaving?: Prefixes, isLeaving?: boolean] {
+  const stored = engine.store.get(keyIn(engine));
+  return stored === undefined ? [] : (decodeValue(stored) as [Prefixes?, Prefixes?, boolean?]);
+}
+
+/** Whether the store still has some records of a prefix that it has dropped. */
+export const isEvictionPending = (engine: Engine): boolean => savedIn(engine)[2] === true;
 
 const keyPathsOf = (prefixes: Prefixes): readonly Path[] => (prefixes ?? ['']).map((prefix) => keyRange(prefix).start);
 

@@ -54,6 +54,7 @@ export class RemovalNotes {
   }
 
   add(note: RemovalNote): RemovalId {
+    this.#engine.changing?.(note.prefix, true);
     this.#lastId++;
     this.#notes.set(this.#lastId, note);
     this.#engine.store.put(this.#keys + keyOfNumber(this.#lastId), encodeNote(note));

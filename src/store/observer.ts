@@ -2,22 +2,47 @@
  * The connection between a store and `hearsay/live`, which is a separate entry point. A store without live values has
  * no observer and pays nothing.
  */
-import type { Edit } from '../../crdts/engine.ts';
+import type { Edit, Engine } from '../../crdts/engine.ts';
 import type { Path } from '../../crdts/path.ts';
+import type { Key } from '../../crdts/store.ts';
 import type { Write } from '../node/write.ts';
-import type { Store } from './store.ts';
 
 export interface Observer {
   /** Called in place of each local write. `what` is its edits, the prefix that it removes, or null for a batch. */
   aroundWrite(what: readonly Edit[] | Path | null, run: () => Write): Write;
-  /** Called with the paths that have changed for any reason, or with null if any may have. */
+  /** Called when a batch has closed, and with null also when the store has moved to another tab or has failed. */
   pathsChanged(paths: readonly Path[] | null): void;
+  /** Called in a follower tab when reads stop showing these edits, although the store may not have applied them. */
+  withdrawn?(edits: readonly Edit[]): void;
+}
+
+/** What reads come from: the replica, or the mirror in a follower tab. */
+export interface Observed {
+  readonly engine: Engine;
+  readonly isDoubtful?: boolean;
+}
+
+/** The storage of a mirror. */
+export interface KeyHook {
+  /** Called before a key changes, and with '' before each frame. */
+  changing?: ((key: Key, value?: Uint8Array) => void) | undefined;
 }
 
 /** Shared by a store and all its handles and views. */
 export interface ObserverSlot {
-  store?: Store;
+  /** The `Store`. Its type cannot be named here, because store.ts imports this file. */
+  store?: object;
   observer?: Observer;
+  observed?: Observed | undefined;
+}
+
+/** The global under which `hearsay/live` registers. It is not an import, because a page has the two in separate bundles. */
+export const OPENED = Symbol.for('hearsay.live');
+
+/** Gives a newly opened store its observer, if the program has loaded `hearsay/live`. */
+export function opened<Store extends object>(store: Store): Store {
+  (globalThis as { [OPENED]?: (store: Store) => void })[OPENED]?.(store);
+  return store;
 }
 
 export const observed = ({ observer }: ObserverSlot, what: readonly Edit[] | Path | null, run: () => Write): Write =>

@@ -20,6 +20,7 @@ import { memberParts } from '../replica/member-parts.ts';
 import { Inspector } from './inspector.ts';
 import { observe } from './observation.ts';
 import { serve } from './serving.ts';
+import { opened } from './observer.ts';
 import { Store } from './store.ts';
 
 /**
@@ -65,7 +66,7 @@ export async function open(options: OpenOptions): Promise<Store> {
     },
     exporter: (look) => prometheusExporter(() => observe(look, dir)),
     warn: ({ message, code }) => process.emitWarning(message, { type: 'HearsayWarning', code }),
-  });
+  }).then(opened);
 }
 
 /** Closes the storage if it cannot be read. */

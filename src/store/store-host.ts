@@ -64,11 +64,8 @@ export class StoreHost implements Host<Write> {
   #batch: Write | null = null;
 
   /** `demand` holds the default write options. */
-  constructor(
-    node: Node,
-    { engine, identity, removals, wallClock }: Pick<Replica, 'engine' | 'identity' | 'removals' | 'wallClock'>,
-    demand: Demand,
-  ) {
+  constructor(node: Node, replica: Pick<Replica, 'engine' | 'identity' | 'removals' | 'wallClock'>, demand: Demand) {
+    const { engine, identity, removals, wallClock } = (this.slot.observed = replica);
     this.#removed = removals.notes;
     this.#wallClock = wallClock;
     this.#demand = demand.w === undefined ? NO_DEMAND : demand;

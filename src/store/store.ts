@@ -734,6 +734,7 @@ export class Store extends Handles<Write> {
 
   #failed(error: HearsayError, lostCount: number): void {
     this.#stop(error);
+    this.#host.slot.observer?.pathsChanged(null);
     const raised = new HearsayError(error.code, error.message, { ...error.facts, lost: lostCount }, error.cause);
     if (this.#emitter.count('error') > 0) this.#emitter.emit('error', raised);
     else this.#platform.warn(raised);

@@ -58,15 +58,15 @@ export class Outbox {
   readonly dots = new Clock();
   readonly #core: Core;
   readonly #link: Link;
-  readonly #onSent: (path: Path) => void;
+  readonly #onSent: (record: SentRecord, nowMs: number) => void;
   readonly #flight: InFlight[] = [];
   /** Bytes that have not arrived yet. `#heldBytes` counts those that are not acknowledged yet. */
   #bytes = 0;
   #heldBytes = 0;
   #acked = 0;
 
-  /** `onSent` is called with the path of each record whose current state was sent. */
-  constructor(core: Core, link: Link, onSent: (path: Path) => void) {
+  /** `onSent` is called with each record whose current state was sent. */
+  constructor(core: Core, link: Link, onSent: (record: SentRecord, nowMs: number) => void) {
     this.#core = core;
     this.#link = link;
     this.#onSent = onSent;
@@ -181,7 +181,7 @@ export class Outbox {
       for (const { kind, actor, n } of entries) if (kind !== 'omitted') dots.add(actor, n);
     this.dots.addAll(dots);
     this.#say({ type: 'records', shard, told: advertised, records: writer.view() }, dots, isPush, null);
-    for (const { path } of records) this.#onSent(path);
+    for (const record of records) this.#onSent(record, nowMs);
   }
 
   /** Sends records that the peer must copy regardless of the clocks, after a consistency guard alarm. */

@@ -12,6 +12,10 @@
  *                                                  ├──withheld──▶ idle; these dots are not tried again
  *                                                  └──refused by the peer──▶ idle; retry with exponential backoff
  *
+ * A push leaves the peer with causal context if it lacks other dots too, such as overwritten ones, or those outside a
+ * leaf's prefixes. Its live values wait until that context is gone (src/live/cause-wait.ts). So a *prompt* round follows
+ * such a push at once, and waits for no other node.
+ *
  * A round is *overrun* if more records change during it than it can track. It is *withheld* if this replica is a leaf
  * whose current token does not allow it to send one of its own writes.
  */
@@ -20,7 +24,7 @@ import { Clock } from '../../crdts/clock.ts';
 import type { Path } from '../../crdts/path.ts';
 import { EMPTY_ROW, type Row, type SentRecord } from '../../crdts/record.ts';
 import type { Answers } from './answers.ts';
-import { type Core, jittered } from './core.ts';
+import { type Assignment, type Core, jittered } from './core.ts';
 import type { Link } from './link.ts';
 import { Outbox } from './outbox.ts';
 import { beginRound, type Round } from './round.ts';
@@ -35,6 +39,15 @@ const CHANGED_PATHS = 1_000;
 const CHANGED_PATHS_MAX = 128_000;
 /** The backoff stops doubling after this many consecutive refusals. With LAN pacing it is then 40 s. */
 const REFUSALS_MAX = 8;
+/** The most dots that a prompt round delivers. A peer that lacks more is catching up. */
+const PROMPT_DOTS_MAX = 4_096;
+/** For a member: the most of those dots that other nodes are expected to deliver. Their records may arrive twice. */
+const PROMPT_OTHERS_MAX = 8;
+/** How long a link stays awake for the causal context that it has carried. Some dots never arrive. */
+const CONTEXT_MS = 2_000;
+
+/** The assignment of a prompt round. */
+const ALL_MINE: Assignment = { isMine: () => true, stallMs: 0 };
 
 export class Sender {
   readonly #core: Core;
@@ -54,13 +67,20 @@ export class Sender {
   readonly #walked = new Clock();
   /** Rounds in a row that the peer refused. */
   #refusals = 0;
+  /** The peer may have causal context that a prompt round would remove. */
+  #isPromptDue = false;
+  /** The running round is prompt, large or past its walk, so a prompt one does not replace it. */
+  #isRoundKept = false;
+  /** The causal context of the records sent. This replica lacks it too, and can complete it only once it has arrived. */
+  readonly #context = new Clock();
+  #contextEndMs = 0;
 
   /** `answersTo` is null on a leaf, which does not answer reads. */
   constructor(core: Core, link: Link, nowMs: number, answersTo: typeof Answers | null) {
     this.#core = core;
     this.#link = link;
     this.#roundMs = nowMs;
-    this.#outbox = new Outbox(core, link, (path) => this.#sent(path));
+    this.#outbox = new Outbox(core, link, (record, sentMs) => this.#sent(record, sentMs));
     this.answers = answersTo === null ? null : new answersTo(core, link, this.#outbox);
   }
 
@@ -69,7 +89,7 @@ export class Sender {
   }
 
   get isIdle(): boolean {
-    return this.#round === null && this.#outbox.isEmpty && this.#pending.size === 0;
+    return this.#round === null && this.#outbox.isEmpty && this.#pending.size === 0 && !this.#isPromptDue;
   }
 
   get hasRoom(): boolean {
@@ -110,8 +130,10 @@ export class Sender {
     this.#isAnswering = false;
     if (this.answers?.isIdle === false) this.#isAnswering = this.answers.advance(now.monoMs);
     this.#push(now);
+    if (this.#isPromptDue) this.#beginPromptly(now);
     if (this.#round === null && now.monoMs >= this.#roundMs) this.#begin(now);
     const phase = this.#round?.advance(now);
+    if (phase !== 'walking') this.#isRoundKept = true;
     if (phase === 'overrun') this.#beginAgain(now);
     if (phase === 'withheld') this.#withhold();
   }
@@ -141,16 +163,17 @@ export class Sender {
     }
     if (records.length === 0) return;
     this.#outbox.sendRecords(records, now.monoMs, true);
-    // If a leaf lacks only unrelated dots besides these, waiting saves nothing, and one acknowledgement covers both.
-    const link = this.#link;
-    if (link.unrelated !== null && this.#refusals === 0 && this.#outbox.dots.contains(link.related(link.peer.behind)))
-      this.#roundMs = now.monoMs;
+    this.#isPromptDue = true;
   }
 
   /** The record's current state was sent, so neither a push nor the round needs to send it again. */
-  #sent(path: Path): void {
+  #sent({ path, causalContext }: SentRecord, nowMs: number): void {
     this.#pending.delete(path);
     this.#round?.sent(path);
+    if (causalContext === null) return;
+    if (this.#context.isEmpty) this.#contextEndMs = nowMs + CONTEXT_MS;
+    this.#context.addAll(causalContext);
+    this.#isPromptDue = true;
   }
 
   /** Sends records that the peer must copy regardless of the clocks, after a consistency guard alarm. */
@@ -168,11 +191,36 @@ export class Sender {
     return !behind.isEmpty && (this.#walked.isEmpty || !this.#walked.contains(behind));
   }
 
-  #begin(now: Now): void {
+  #beginPromptly(now: Now): void {
+    const core = this.#core;
+    const link = this.#link;
+    if (now.monoMs < this.#contextEndMs && !core.engine.clock.contains(this.#context)) return;
+    this.#context.clear();
+    if (this.#pending.size > 0 || (this.#round !== null && this.#isRoundKept)) return;
+    this.#isPromptDue = false;
+    const related = link.related(link.peer.behind);
+    if (this.#refusals > 0 || related.dotCount > PROMPT_DOTS_MAX) return;
+    if (link.rights === null) {
+      let hasOwn = false;
+      let othersCount = 0;
+      related.minus(this.#outbox.dots).forEach((actor, from, to) => {
+        if (core.identity.isOwn(actor) || core.isOfLinkedLeaf(actor)) hasOwn = true;
+        else othersCount += to - from + 1;
+      });
+      // A member gets the dots of other nodes from them, as soon as it would from here.
+      if (!hasOwn || othersCount > PROMPT_OTHERS_MAX) return;
+    }
+    if (!this.#isMissingSomething()) return;
+    this.#begin(now, { ...core, assign: () => ALL_MINE });
+    this.#isRoundKept = true;
+  }
+
+  #begin(now: Now, core = this.#core): void {
     this.#roundMs = Number.POSITIVE_INFINITY;
     if (!this.#isMissingSomething()) return this.rest();
     const target = this.#link.peer.behind.minus(this.#walked);
-    this.#round = beginRound(this.#core, { link: this.#link, outbox: this.#outbox }, target, this.#changedMax, now);
+    this.#isRoundKept = target.dotCount > PROMPT_DOTS_MAX;
+    this.#round = beginRound(core, { link: this.#link, outbox: this.#outbox }, target, this.#changedMax, now);
   }
 
   #beginAgain(now: Now): void {

@@ -22,6 +22,7 @@ import { type Direction, type End, Network } from './network.ts';
 import { Oracle } from './oracle.ts';
 import { Processes, type ProcessesOptions } from './processes.ts';
 import type { SimulatedNode } from './simulated-node.ts';
+import { Views } from './views.ts';
 import { Ways, type WaysOptions } from './ways.ts';
 import { describeMessage } from './wire.ts';
 import { Witnesses } from './witnesses.ts';
@@ -68,6 +69,7 @@ export class Cluster {
   readonly membership: Membership;
   readonly writes: Writes;
   readonly clients: Clients;
+  readonly views: Views;
   readonly detector: DetectorOptions;
   readonly tell: ((line: string) => void) | undefined;
   readonly #options: ClusterOptions;
@@ -87,7 +89,10 @@ export class Cluster {
     this.network = new Network(options.seed);
     this.ways = new Ways(this.network, options);
     this.oracle = new Oracle(options.pace.expiryGraceMs ?? 60_000);
+    const isExempt = (): boolean => this.disasters.hasGoneBack || this.disasters.hasCloned || this.disasters.hasForged;
+    const views = (this.views = new Views(this.oracle, isExempt));
     this.processes = new Processes({
+      views,
       options,
       detector: this.detector,
       oracle: this.oracle,
@@ -104,6 +109,7 @@ export class Cluster {
       processes,
       oracle,
       disasters,
+      views,
       isTraced: options.isTraced === true,
       isBatchClosedAtOnce,
       tell,
@@ -139,6 +145,7 @@ export class Cluster {
   /** Returns the counts of all replica runs and clients. Call it only once, at the end. */
   collectCounts(): ReadonlyMap<string, number> {
     this.processes.collect(this.clients.counts);
+    this.processes.collect(this.views.counts);
     this.processes.collectAll();
     return this.processes.counts;
   }

@@ -16,6 +16,7 @@ import { failure, SimulationFailure } from './failure.ts';
 import type { Oracle, ProcessRun } from './oracle.ts';
 import { cheapHash, Random } from './random.ts';
 import { SimulatedNode } from './simulated-node.ts';
+import type { Views } from './views.ts';
 
 /** The wall clock at the beginning of every simulation: 2025-01-01. */
 const EPOCH_MS = 1_735_689_600_000;
@@ -50,6 +51,7 @@ export interface ProcessesParts {
   readonly options: ProcessesOptions;
   readonly detector: DetectorOptions;
   readonly oracle: Oracle;
+  readonly views: Views;
   readonly carryOut: (node: SimulatedNode, effect: Effect) => void;
   /** Called after a replica call that wrote a document record. */
   readonly documentChanged: (node: SimulatedNode) => void;
@@ -141,6 +143,7 @@ export class Processes {
         isEphemeral: node.isEphemeral,
       }),
     );
+    this.#parts.views.started(node, this.nowMs);
     this.after(node);
   }
 
@@ -278,6 +281,7 @@ export class Processes {
     node.disk.commit();
     node.run.batchClosed++;
     core.takeChanged();
+    this.#parts.views.batchClosed(node, this.nowMs);
     node.syncs.push({ batch, atMs: this.nowMs + syncMs });
     if (syncMs === 0 && !node.isDiskHeld) while (node.syncs.length > 0) this.#sync(node);
   }

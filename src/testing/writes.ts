@@ -18,6 +18,7 @@ import { failure } from './failure.ts';
 import type { Oracle, SimulatedEvent } from './oracle.ts';
 import type { Processes } from './processes.ts';
 import type { SimulatedNode } from './simulated-node.ts';
+import type { Views } from './views.ts';
 
 /** The trace context of a traced write. The simulator ignores its contents. */
 const TRACE = Uint8Array.of(1, 2, 3);
@@ -26,6 +27,7 @@ export interface WritesParts {
   readonly disasters: Disasters;
   readonly oracle: Oracle;
   readonly processes: Processes;
+  readonly views: Views;
   readonly isTraced: boolean;
   /** A batch is closed right after each write, so the disk shows the replica's whole state. */
   readonly isBatchClosedAtOnce: boolean;
@@ -86,14 +88,17 @@ export class Writes {
     let dots: readonly Dot[] = [];
     let corruption: unknown;
     this.#isWriting = true;
-    this.#processes.call(node, (now) => {
-      try {
-        dots = core.write(edits, now, this.#parts.isTraced ? TRACE : undefined);
-      } catch (error) {
-        if (!isCorruptionError(error)) throw error;
-        corruption = error;
-      }
-    });
+    this.#parts.views.write(node, edits, () =>
+      this.#processes.call(node, (now) => {
+        try {
+          dots = core.write(edits, now, this.#parts.isTraced ? TRACE : undefined);
+        } catch (error) {
+          if (!isCorruptionError(error)) throw error;
+          corruption = error;
+        }
+        return dots;
+      }),
+    );
     this.#isWriting = false;
     for (const { actor, n } of dots) this.#oracle.answered(node.run, actor, n, count);
     if (corruption !== undefined) this.#checkRefused(node, edits, count);

@@ -733,6 +733,9 @@ describe('a leaf that is never seen again', () => {
     world.settle();
     tab.data.counter('likes').add(1);
     tab.data.counter('likes').add(1);
+    // The tab ends between its last push and the round that follows it.
+    world.tap = ({ from, bytes, message }) =>
+      from === 'tab' && /^(begin|complete)$/.test(message?.type ?? '') ? null : bytes;
     world.isDiskStalled = false;
     world.settle();
     world.cut(link);

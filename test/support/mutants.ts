@@ -808,4 +808,16 @@ export const MUTANTS: readonly Mutant[] = [
     ],
     profile: 'visits',
   },
+  {
+    rule: 'view-whole',
+    without: 'a view waits while the store lacks a cause',
+    patches: [patch('src/live/cause-wait.ts', 'return store.hasCausalContext && ', 'return false && ')],
+  },
+  {
+    rule: 'view-whole',
+    without: 'a view keeps the earlier version of a record',
+    patches: [
+      patch('crdts/records.ts', 'this.changing?.(path);', 'if (before.entries.length === 0) this.changing?.(path);'),
+    ],
+  },
 ];
