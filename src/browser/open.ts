@@ -6,6 +6,8 @@ import { memoryStorage } from '../storage/memory.ts';
 import type { Config, OpenOptions } from '../node/options.ts';
 import { opened } from '../store/observer.ts';
 import { Store } from '../store/store.ts';
+import type { StoreHost } from '../store/store-host.ts';
+import type { DialOnce } from '../transport/contract.ts';
 import { checkOptions, notInBrowser } from './config.ts';
 import { inspectorOf } from './inspector.ts';
 import type { SealSelf } from '../transport/seal-dialer.ts';
@@ -39,14 +41,23 @@ export async function open(options: OpenOptions): Promise<Store> {
   const token = options.token ?? (await invitedToken(name, join));
   const { config } = await configured({ ...options, token });
   const own = JSON.stringify({ token, join: join?.length === 0 ? undefined : join });
-  const begin: OpenStore = async (kept, { isOpen = false, given = own, ...parts }) => {
-    // Another tab may have passed other connection options or chosen other prefixes in the meantime.
-    const current = await configured({ ...options, ...JSON.parse(given), interests: isOpen ? undefined : interests });
-    return Store.begin({ ...platformOf(current), ...parts, storage: kept });
+  // Another tab may have passed other connection options or chosen other prefixes in the meantime.
+  const current = (given = own, isOpen = false): Promise<Configured> =>
+    configured({ ...options, ...JSON.parse(given), interests: isOpen ? undefined : interests });
+  const begin: OpenStore = async (kept, { isOpen, given, ...parts }) => {
+    return Store.begin({ ...platformOf(await current(given, isOpen)), ...parts, storage: kept });
   };
   const { storage } = config;
-  if (storage !== null) return begin(storage === 'memory' ? memoryStorage() : storage, {}).then(opened);
-  return opened((await PageStore.begin(config, begin, own)) as unknown as Store);
+  const store = await (storage === null
+    ? PageStore.begin(config, begin, own)
+    : begin(storage === 'memory' ? memoryStorage() : storage, {}));
+  const { slot } = (store as unknown as { host: StoreHost }).host;
+  slot.files = {
+    name: storage === null && name,
+    hash: sha256,
+    dial: async (self) => dialOf(await current(slot.given?.(), true), self),
+  };
+  return opened(store as Store);
 }
 
 interface Configured {
@@ -61,8 +72,11 @@ async function configured(options: OpenOptions): Promise<Configured> {
   return { config: checkOptions(options, seal === null ? null : seal.tokenOf(text)), seal };
 }
 
-function platformOf({ config, seal }: Configured): Omit<Platform, 'storage'> {
-  const { token } = config;
+const dialOf = ({ config: { token }, seal }: Configured, self: () => SealSelf): DialOnce =>
+  seal === null || token === null ? dialInTheOpen : seal.sealedDial(dialSocket, token, self);
+
+function platformOf(current: Configured): Omit<Platform, 'storage'> {
+  const { config } = current;
   return {
     config,
     hash: sha256,
@@ -73,8 +87,7 @@ function platformOf({ config, seal }: Configured): Omit<Platform, 'storage'> {
     network: (parts) => {
       const { node } = parts;
       const self = (): SealSelf => ({ node: unhex(node.id), cluster: unhex(node.cluster ?? '') });
-      const dial = seal === null || token === null ? dialInTheOpen : seal.sealedDial(dialSocket, token, self);
-      return new PageNetwork({ ...parts, dial });
+      return new PageNetwork({ ...parts, dial: dialOf(current, self) });
     },
     serve: async () => {
       throw notInBrowser('listening', 'Pages cannot accept connections.');

@@ -105,6 +105,7 @@ export class TabCoordinator {
    */
   constructor(config: Config, openStore: OpenStore, given: string) {
     this.#given = given;
+    this.host.slot.given = () => this.#given;
     this.#config = config;
     this.#openStore = openStore;
     const { name } = config;

@@ -6,6 +6,7 @@ import type { Edit, Engine } from '../../crdts/engine.ts';
 import type { Path } from '../../crdts/path.ts';
 import type { Key } from '../../crdts/store.ts';
 import type { Write } from '../node/write.ts';
+import type { FileAccess } from './file-access.ts';
 
 export interface Observer {
   /** Called in place of each local write. `what` is its edits, the prefix that it removes, or null for a batch. */
@@ -33,6 +34,9 @@ export interface ObserverSlot {
   /** The `Store`. Its type cannot be named here, because store.ts imports this file. */
   store?: object;
   observer?: Observer;
+  files?: FileAccess;
+  /** In a page: the latest connection options from any tab, as JSON. */
+  given?: () => string;
   observed?: Observed | undefined;
 }
 

@@ -13,11 +13,13 @@ import { memoryStorage } from '../storage/memory.ts';
 import { derive } from '../auth/key.ts';
 import { createToken } from '../auth/issuer.ts';
 import { checkOptions } from '../node/config.ts';
+import type { FileServer } from '../node/file-server.ts';
 import type { Config, OpenOptions } from '../node/options.ts';
 import { Peers } from '../node/peers.ts';
 import { hex } from '../protocol/terms.ts';
 import { memberParts } from '../replica/member-parts.ts';
 import { Inspector } from './inspector.ts';
+import { asksForFiles, startFiles } from './node-files.ts';
 import { observe } from './observation.ts';
 import { serve } from './serving.ts';
 import { opened } from './observer.ts';
@@ -40,6 +42,7 @@ export async function open(options: OpenOptions): Promise<Store> {
   const spans = await openSpans();
   const storage = await openStorage(config);
   let peers: Peers | undefined;
+  let files: FileServer | null = null;
   return Store.begin({
     config: await withSavedName(config, storage),
     storage,
@@ -48,10 +51,15 @@ export async function open(options: OpenOptions): Promise<Store> {
     memberParts,
     founding: key === null ? undefined : hex(derive(key.sealPsk, 'hearsay cluster 1', 16)),
     spans,
+    hosted: ({ slot = {} }, node) => (files = startFiles(slot, node, config)),
     network: (parts) => (peers = new Peers(parts)),
     serve: (parts) => {
       if (listen === null) throw new Error('The store was opened without the option listen.');
-      return serve(parts, { where: listen, config, accept: (connection) => peers?.accept(connection) });
+      return serve(parts, {
+        where: listen,
+        config,
+        accept: (connection, url) => (files !== null && asksForFiles(url) ? files : peers)?.accept(connection),
+      });
     },
     inspector: (host) => new Inspector(host),
     backup: ({ since, signal }) => {

@@ -24,8 +24,8 @@ const PEERS_SHARE = 0.75;
 export interface ServingOptions {
   readonly where: ListenConfig;
   readonly config: Config;
-  /** Called when a peer connects. */
-  readonly accept: (connection: Connection) => void;
+  /** Called when a peer connects, with the URL of its request. */
+  readonly accept: (connection: Connection, url?: string) => void;
 }
 
 /** Throws `PortInUse`, `PortForbidden`, `AddressUnavailable`, or a certificate error. */

@@ -32,7 +32,7 @@ import {
 
 export interface SyncServerOptions {
   /** Receives a new connection and must set its callbacks immediately. */
-  readonly accept: (connection: Connection) => void;
+  readonly accept: (connection: Connection, url?: string) => void;
   /**
    * Checks the origin. Returns the reason to reject the request, or undefined to accept it. A rejected request gets
    * 403, or the close code `OriginForbidden` if it comes from a page.
@@ -151,7 +151,10 @@ export function attachSyncServer(server: Server, options: SyncServerOptions): Sy
     upgrades.add(socket, () =>
       sockets.handleUpgrade(request, socket, head, (webSocket) => {
         firstMessages.holdInput(socket);
-        accept(new WsConnection(webSocket, socket, addressOf(request), bufferBytesMax, () => count('badMessage')));
+        accept(
+          new WsConnection(webSocket, socket, addressOf(request), bufferBytesMax, () => count('badMessage')),
+          request.url,
+        );
       }),
     );
   };

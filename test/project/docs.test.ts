@@ -62,6 +62,7 @@ describe('TypeScript in the documents', () => {
     ['docs/guides/DOCUMENTS.md', null],
     ['docs/guides/DOCUMENTS.md', 'Tea'],
     ['docs/guides/DOCUMENTS.md', null],
+    ['docs/guides/FILES.md', 'menu.txt Tea'],
     ['docs/guides/LIBRARY.md', 'hello'],
     ['docs/guides/LIBRARY.md', "Groceries 2 { logins: 1, name: 'Ann' }"],
     ['docs/guides/LIBRARY.md', "[ { title: 'Tea' }, 'rice', 'milk' ]"],

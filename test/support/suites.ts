@@ -22,7 +22,7 @@ export const LONG: readonly string[] = files(`
   project/cli-docs project/operations storage/readers e2e/cli/inspect e2e/cli/maintenance e2e/cli/cluster
   e2e/browser/contracts storage/corrupt-pages project/examples e2e/browser/background e2e/cli/serve
   e2e/browser/shopping e2e/cli/monitoring e2e/cli/import bin/controls store/bad-arguments e2e/processes/http-load
-  http/requests e2e/browser/codemirror project/ops project/tutorial
+  http/requests e2e/browser/codemirror e2e/browser/files project/ops project/tutorial
 `);
 
 /**

@@ -1,0 +1,105 @@
+/**
+ * The contents that a page has downloaded or uploaded. *Pinned* files stay until the app evicts them. The others share
+ * a size limit, and the least recently used go first. Both go when their key is deleted or replaced.
+ */
+import { descriptionIn, type FileDescription } from '../protocol/files.ts';
+import type { Store } from '../store/store.ts';
+import { blockCountOf } from './blocks.ts';
+import type { KeptBlocks } from './download.ts';
+import { blocksNamed, nameOf, type PageDatabase, resultOf, type Tables } from './page-database.ts';
+
+/** A file that was used this recently is not dropped as outdated. Another tab may know of it before this one does. */
+const RECENT_MS = 10_000;
+
+interface Cached {
+  readonly name: string;
+  readonly key: string;
+  readonly file: string;
+  readonly size: number;
+  readonly isPinned: boolean;
+  readonly usedMs: number;
+}
+
+/** Adds a file's entry, or marks it as just used. */
+export async function noteUse(tables: Tables, key: string, description: FileDescription, pins: boolean): Promise<void> {
+  const { file, size } = description;
+  const name = nameOf(key, file);
+  const before = await resultOf<Cached | undefined>(tables.cached.get(name));
+  const isPinned = pins || before?.isPinned === true;
+  tables.cached.put({ name, key, file, size, isPinned, usedMs: Date.now() } satisfies Cached);
+}
+
+export class Cache {
+  /** The total size of the files that are not pinned. */
+  bytesMax = 256 * 2 ** 20;
+  readonly #store: Store;
+  readonly #database: PageDatabase;
+
+  constructor(store: Store, database: PageDatabase) {
+    this.#store = store;
+    this.#database = database;
+  }
+
+  /** Begins a read. Storage errors reach the caller only if it `pins`: any other read works without the cache. */
+  async open(key: string, description: FileDescription, pins: boolean): Promise<KeptBlocks> {
+    const name = nameOf(key, description.file);
+    const failed = (error: unknown): undefined => {
+      if (pins) throw error;
+    };
+    const database = this.#database;
+    await database
+      .run('write', async (tables) => {
+        const isKept = (await resultOf<number>(tables.blocks.count(blocksNamed(name)))) > 0;
+        if (pins || isKept || description.size <= this.bytesMax) await noteUse(tables, key, description, pins);
+      })
+      .catch(failed);
+    return {
+      read: (index) =>
+        database.run('read', ({ blocks }) => resultOf<Uint8Array | undefined>(blocks.get([name, index]))).catch(failed),
+      write: (index, bytes) =>
+        database
+          .run('write', async ({ cached, blocks }) => {
+            if ((await resultOf<number>(cached.count(name))) > 0) blocks.put(bytes, [name, index]);
+          })
+          .catch(failed),
+    };
+  }
+
+  /** Whether the whole file can be read without a member. */
+  async has(key: string, { file, size }: FileDescription): Promise<boolean> {
+    const range = blocksNamed(nameOf(key, file));
+    const count = await this.#database.run('read', ({ blocks }) => resultOf<number>(blocks.count(range)));
+    return size === 0 || count === blockCountOf(size) + 1;
+  }
+
+  /** Drops all versions under `key`, pinned or not. */
+  evict(key: string): Promise<void> {
+    return this.#drop((all) => all.filter((entry) => entry.key === key));
+  }
+
+  /** Drops outdated files, and then the least recently used until the rest fits the limit. */
+  trim(): Promise<void> {
+    return this.#drop((all, uploading) => {
+      let bytes = 0;
+      return all
+        .sort((a, b) => b.usedMs - a.usedMs)
+        .filter(({ name, key, file, size, isPinned, usedMs }) => {
+          if (uploading.has(name)) return false;
+          const isOutdated = descriptionIn(this.#store.register(key).get())?.file !== file;
+          if (isOutdated && Math.abs(Date.now() - usedMs) > RECENT_MS) return true;
+          return !isPinned && (bytes += size) > this.bytesMax;
+        });
+    });
+  }
+
+  #drop(choose: (all: Cached[], uploading: ReadonlySet<string>) => readonly Cached[]): Promise<void> {
+    return this.#database.run('write', async ({ uploads, cached, blocks }) => {
+      const uploading = new Set(await resultOf<string[]>(uploads.getAllKeys()));
+      for (const { name } of choose(await resultOf<Cached[]>(cached.getAll()), uploading)) {
+        cached.delete(name);
+        // The blocks of a file that waits for its upload are the only copy.
+        if (!uploading.has(name)) blocks.delete(blocksNamed(name));
+      }
+    });
+  }
+}

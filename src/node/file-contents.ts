@@ -1,0 +1,246 @@
+/**
+ * Carries out file requests on a member, for leaves (file-server.ts) and for the member's own `hearsay/files`.
+ * file-records.ts describes the records.
+ *
+ * The member writes the description, after the last chunk. So no replica sees a file that is not completely stored,
+ * and a member never has to wonder whether a description is still on its way from an offline leaf.
+ */
+import { setTimeout as delay } from 'node:timers/promises';
+import type { Edit, Engine } from '../../crdts/engine.ts';
+import { HearsayError } from '../../crdts/error.ts';
+import { endOfPrefix, type Path } from '../../crdts/path.ts';
+import { type Entry, NO_BYTES } from '../../crdts/record.ts';
+import { registerValue, removeRecord, setRegister } from '../../crdts/types/register.ts';
+import {
+  CHUNK_BYTES,
+  type ContentsId,
+  chunkCountOf,
+  descriptionIn,
+  FILE_BYTES_MAX,
+  type FileAnswer,
+  type FileDescription,
+  type FileRequest,
+  HASH_BYTES,
+} from '../protocol/files.ts';
+import { unreachable } from '../protocol/unreachable.ts';
+import {
+  chunkPath,
+  copiesOf,
+  descriptionPath,
+  fileIn,
+  type Header,
+  hashListPath,
+  hashOf,
+  headerIn,
+} from './file-records.ts';
+import type { Node } from './node.ts';
+
+/**
+ * Chunks that are written but not yet on the connected members, for all uploads together. An ordinary write queues
+ * behind at most this many on a link between members.
+ */
+const CHUNKS_AHEAD_MAX = 8;
+/** How long a chunk waits for a slow member. Uploads therefore never go slower than about 250 kB/s because of it. */
+const REPLICATION_WAIT_MS = 2_000;
+const POLL_MS = 2;
+/** How long the list of connected members is reused. Computing it visits every link. */
+const MEMBERS_CACHE_MS = 500;
+/** Records removed per batch. Each has to be read, so a larger batch would delay other work. */
+const REMOVAL_RECORDS = 16;
+
+export class FileContents {
+  readonly #node: Node;
+  readonly #engine: Engine;
+  #aheadCount = 0;
+  /** Chunk writes that wait for their turn. Each caller has at most `REQUESTS_MAX` of them. */
+  readonly #queue: (() => void)[] = [];
+  #connected: { readonly nodes: readonly string[]; readonly untilMs: number } | undefined;
+
+  constructor(node: Node) {
+    this.#node = node;
+    this.#engine = node.subject().engine;
+  }
+
+  /**
+   * Does not check permissions. Throws `FileUnavailable` if this member lacks the contents or has discarded the
+   * upload, `InvalidRequest`, and the errors of a read or write.
+   */
+  async ask(request: FileRequest, bytes: Uint8Array = NO_BYTES): Promise<FileAnswer> {
+    if (this.#node.state !== 'open')
+      throw this.#node.failure ?? new HearsayError('StorageClosed', 'The store is closed. Open it again.');
+    switch (request.type) {
+      case 'begin':
+        return { count: await this.#begin(request, bytes) };
+      case 'write':
+        await this.#inTurn(() => this.#write(request, request.index, bytes));
+        return {};
+      case 'commit':
+        await this.#commit(request, descriptionIn(request.description) as FileDescription);
+        return {};
+      case 'cancel':
+        await this.#cancel(request, request.deletes);
+        return {};
+      case 'current':
+        return { isCurrent: this.#descriptionAt(request.key)?.file === request.file };
+      case 'hashes':
+        return { bytes: this.#find(request, hashListPath) };
+      case 'read':
+        return { bytes: this.#find(request, (copy) => chunkPath(copy, request.index)) };
+      default:
+        return unreachable(request);
+    }
+  }
+
+  /** Returns the number of chunks that are stored already. */
+  async #begin(id: ContentsId, hashes: Uint8Array): Promise<number> {
+    const { key, file, hash } = id;
+    const count = hashes.length / HASH_BYTES;
+    if (!Number.isInteger(count) || count > chunkCountOf(FILE_BYTES_MAX) || hashOf(hashes).toString('hex') !== hash)
+      throw invalid('The hash list does not match the file.');
+    // Refuse an invalid key before storing anything.
+    descriptionPath(key);
+    const copy = this.#ownCopy(id);
+    if (this.#headerOf(copy)?.state === 'removing') await this.remove(copy);
+    if (this.#headerOf(copy) !== undefined) return this.#storedCount(copy, count);
+    const header: Header = { key, file, count, state: 'uploading' };
+    await this.#node.write([setRegister(copy, header, 0), setRegister(hashListPath(copy), hashes, 0)]);
+    return 0;
+  }
+
+  #storedCount(copy: Path, count: number): number {
+    let [low, high] = [0, count];
+    while (low < high) {
+      const middle = (low + high) >> 1;
+      if (this.#has(chunkPath(copy, middle))) low = middle + 1;
+      else high = middle;
+    }
+    return low;
+  }
+
+  /** Runs `work` when fewer than `CHUNKS_AHEAD_MAX` others are running, in the order of the calls. */
+  async #inTurn(work: () => Promise<void>): Promise<void> {
+    if (this.#aheadCount < CHUNKS_AHEAD_MAX) this.#aheadCount++;
+    else await new Promise<void>((resolve) => this.#queue.push(resolve));
+    try {
+      await work();
+    } finally {
+      const next = this.#queue.shift();
+      if (next === undefined) this.#aheadCount--;
+      else next();
+    }
+  }
+
+  async #write(id: ContentsId, index: number, chunk: Uint8Array): Promise<void> {
+    const copy = this.#ownCopy(id);
+    this.#uploadAt(copy);
+    if (this.#has(chunkPath(copy, index))) return;
+    const expected = this.#bytesAt(hashListPath(copy))?.subarray(index * HASH_BYTES, (index + 1) * HASH_BYTES);
+    if (chunk.length > CHUNK_BYTES || !hashOf(chunk).equals(expected ?? NO_BYTES))
+      throw new HearsayError('FileCorrupt', 'A chunk does not match its hash. The file changed while it was read.');
+    if (index > 0 && !this.#has(chunkPath(copy, index - 1))) throw unavailable('An earlier chunk is missing.');
+    await this.#store([setRegister(chunkPath(copy, index), chunk, 0)]);
+  }
+
+  /** Writes, and waits for the connected members. A quorum request would report a slow member as a failure. */
+  async #store(edits: readonly Edit[]): Promise<void> {
+    const write = this.#node.write(edits);
+    await write;
+    const untilMs = performance.now() + REPLICATION_WAIT_MS;
+    while (this.#node.state === 'open' && performance.now() < untilMs) {
+      const holders = this.#node.holdersOf(write.dots);
+      if (this.#connectedMembers().every((node) => holders.includes(node))) return;
+      await delay(POLL_MS);
+    }
+  }
+
+  #connectedMembers(): readonly string[] {
+    const nowMs = performance.now();
+    if (this.#connected === undefined || nowMs >= this.#connected.untilMs) {
+      const { members } = this.#node.status();
+      const connected = members.filter(({ peer }) => peer?.state === 'alive' && peer.link !== null);
+      this.#connected = { nodes: connected.map(({ node }) => node), untilMs: nowMs + MEMBERS_CACHE_MS };
+    }
+    return this.#connected.nodes;
+  }
+
+  async #commit(id: ContentsId, description: FileDescription): Promise<void> {
+    const copy = this.#ownCopy(id);
+    const header = this.#uploadAt(copy);
+    // A retry must not bring back a file that was deleted after the first commit.
+    if (header.state === 'committed') return this.#node.flush();
+    const last = header.count === 0 ? NO_BYTES : this.#bytesAt(chunkPath(copy, header.count - 1));
+    if (last === undefined) throw unavailable('The upload is incomplete.');
+    if (description.size !== Math.max(0, header.count - 1) * CHUNK_BYTES + last.length)
+      throw invalid('The size does not match the contents.');
+    // An upload that waited offline does not replace a file that was stored after it.
+    if ((this.#descriptionAt(id.key)?.storedMs ?? 0) > description.storedMs) return this.remove(copy);
+    const committed: Header = { ...header, state: 'committed' };
+    await this.#store([setRegister(descriptionPath(id.key), description, 0), setRegister(copy, committed, 0)]);
+  }
+
+  async #cancel(id: ContentsId, deletes: readonly string[]): Promise<void> {
+    const isDeleted = (entry: Entry): boolean => deletes.some((file) => file === fileIn(entry));
+    if (deletes.length > 0) await this.#node.write([removeEntries(descriptionPath(id.key), isDeleted)]);
+    const copy = this.#ownCopy(id);
+    if (this.#headerOf(copy)?.state === 'uploading') await this.remove(copy);
+  }
+
+  /** Removes all records of a copy. After a crash, the state `removing` tells the sweeper to continue. */
+  async remove(copy: Path): Promise<void> {
+    const header = this.#headerOf(copy);
+    if (header === undefined) return;
+    if (header.state !== 'removing') await this.#node.write([setRegister(copy, { ...header, state: 'removing' }, 0)]);
+    const paths = Array.from({ length: header.count }, (_, index) => chunkPath(copy, index));
+    paths.push(hashListPath(copy), copy);
+    // Another call may finish the removal first, after which the upload may begin again.
+    while (paths.length > 0 && this.#headerOf(copy)?.state === 'removing')
+      await this.#node.write(paths.splice(0, REMOVAL_RECORDS).map(removeRecord));
+  }
+
+  #find(id: ContentsId, pathIn: (copy: Path) => Path): Uint8Array {
+    const start = copiesOf(id);
+    for (const [copy] of this.#engine.rows(start, endOfPrefix(start))) {
+      const bytes = this.#bytesAt(pathIn(copy));
+      if (bytes !== undefined) return bytes;
+    }
+    throw unavailable('The member does not have the contents.');
+  }
+
+  #ownCopy(id: ContentsId): Path {
+    return copiesOf(id) + this.#node.id;
+  }
+
+  #uploadAt(copy: Path): Header {
+    const header = this.#headerOf(copy);
+    if (header === undefined || header.state === 'removing') throw unavailable('The member discarded the upload.');
+    return header;
+  }
+
+  #headerOf(copy: Path): Header | undefined {
+    return headerIn(this.#engine.read(copy).entries);
+  }
+
+  #descriptionAt(key: string): FileDescription | undefined {
+    return descriptionIn(registerValue(this.#engine.read(descriptionPath(key)).entries, Date.now()));
+  }
+
+  #has(path: Path): boolean {
+    return this.#engine.read(path).entries.some(({ kind }) => kind === 'live');
+  }
+
+  #bytesAt(path: Path): Uint8Array | undefined {
+    return registerValue(this.#engine.read(path).entries, 0) as Uint8Array | undefined;
+  }
+}
+
+/** Deletes some of a register's concurrent values and leaves the others untouched. */
+export const removeEntries = (path: Path, isRemoved: (entry: Entry) => boolean): Edit => ({
+  path,
+  decide: (seen) => {
+    const keep = seen.filter((entry) => !isRemoved(entry));
+    return keep.length === seen.length ? null : { keep, kind: 'ghost', body: NO_BYTES, expires: 0 };
+  },
+});
+
+const unavailable = (text: string): HearsayError => new HearsayError('FileUnavailable', text);
+const invalid = (text: string): HearsayError => new HearsayError('InvalidRequest', text);

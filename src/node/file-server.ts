@@ -1,0 +1,128 @@
+/**
+ * Serves file connections on a member (src/protocol/files.ts). They arrive at the sync URL, pass the same origin check
+ * and handshake as a sync link, and never reach the replica.
+ *
+ * The member sends its node id first. It then checks each request against the leaf's token, including its expiry and
+ * revocation, so a connection cannot outlive its rights.
+ */
+import { HearsayError } from '../../crdts/error.ts';
+import { refusalOf } from '../auth/issuer.ts';
+import type { ClusterKey } from '../auth/key.ts';
+import type { Grant } from '../cluster/grants.ts';
+import {
+  decodeFileMessage,
+  encodeFileMessage,
+  type FileHeader,
+  type FileRequest,
+  REQUESTS_MAX,
+  requestIn,
+} from '../protocol/files.ts';
+import { unhex } from '../protocol/terms.ts';
+import { idle } from '../system/timers.ts';
+import type { Connection } from '../transport/contract.ts';
+import { SealListener } from '../transport/seal.ts';
+import type { FileContents } from './file-contents.ts';
+import type { Logger } from './logger.ts';
+import type { Node } from './node.ts';
+import { provenOf } from './proven.ts';
+
+/** Each connection holds at most 1 MiB. A leaf closes its connection a few seconds after a transfer. */
+const CONNECTIONS_MAX = 256;
+/** A connection without a request for this long is closed. One chunk takes 32 s at 16 kbit/s. */
+const SILENCE_MS = 90_000;
+
+export class FileServer {
+  readonly #node: Node;
+  readonly #contents: FileContents;
+  readonly #logger: Logger;
+  readonly #listener: SealListener | null;
+  readonly #connections = new Set<Connection>();
+  /** Includes closed connections whose requests are still running, because those hold memory too. */
+  #busyCount = 0;
+
+  constructor(node: Node, contents: FileContents, key: ClusterKey | null, logger: Logger) {
+    this.#node = node;
+    this.#contents = contents;
+    this.#logger = logger;
+    this.#listener =
+      key &&
+      new SealListener({
+        key,
+        self: () => ({ node: unhex(node.id), cluster: unhex(node.cluster ?? '') }),
+        isRevoked: (id) => node.isRevoked(id),
+        nowMs: Date.now,
+        opened: (connection) => this.#serve(connection),
+        refused: (error) => logger.warn({ code: error.code, ...error.facts }, error.message),
+      });
+  }
+
+  /** Takes ownership of the connection. */
+  accept(connection: Connection): void {
+    if (this.#listener === null) this.#serve(connection);
+    else this.#listener.accept(connection);
+  }
+
+  close(): void {
+    this.#listener?.close();
+    for (const connection of this.#connections) connection.close('Closing', 'This node is shutting down.');
+  }
+
+  #serve(connection: Connection): void {
+    if (this.#busyCount >= CONNECTIONS_MAX) return connection.close('Refused', 'Too many file transfers.');
+    const grant = provenOf(connection)?.grant;
+    const silence = idle(setTimeout(() => connection.close('Silence', 'No file request arrived.'), SILENCE_MS));
+    let requestCount = 0;
+    const release = (): void => {
+      if (requestCount === 0 && !this.#connections.has(connection)) this.#busyCount--;
+    };
+    this.#busyCount++;
+    this.#connections.add(connection);
+    connection.onClose = () => {
+      clearTimeout(silence);
+      this.#connections.delete(connection);
+      release();
+    };
+    connection.onMessage = (message) => {
+      silence.refresh();
+      if (requestCount >= REQUESTS_MAX) return connection.close('TooManyRequests', 'Too many open file requests.');
+      requestCount++;
+      void this.#answer(message, grant).then((answer) => {
+        requestCount--;
+        if (answer === null) connection.close('Malformed', 'Not a file message.');
+        else connection.send(answer);
+        release();
+      });
+    };
+    connection.send(encodeFileMessage({ node: this.#node.id }));
+  }
+
+  /** Never rejects. Returns null if the message is malformed. */
+  async #answer(message: Uint8Array, grant: Grant | undefined): Promise<Uint8Array | null> {
+    let id: number | undefined;
+    try {
+      const { header, bytes } = decodeFileMessage(message);
+      if (typeof header['id'] !== 'number') return null;
+      id = header['id'];
+      const { bytes: payload, ...answer } = await this.#contents.ask(this.#admit(header, grant), bytes);
+      return encodeFileMessage({ id, ...answer }, payload);
+    } catch (error) {
+      if (id === undefined) return null;
+      if (error instanceof HearsayError) return encodeFileMessage({ id, code: error.code, message: error.message });
+      this.#logger.error({ reason: (error as Error).stack }, 'cannot answer a file request');
+      return encodeFileMessage({ id, code: 'InternalError', message: 'The request could not be handled.' });
+    }
+  }
+
+  /** Throws `InvalidRequest`, `NotPermitted`, `TokenExpired` or `TokenRevoked`. */
+  #admit(header: FileHeader, grant: Grant | undefined): FileRequest {
+    const request = requestIn(header);
+    if (request === undefined) throw new HearsayError('InvalidRequest', 'Invalid or unknown file request.');
+    if (grant === undefined) return request;
+    const refusal = refusalOf(grant, { isRevoked: (id) => this.#node.isRevoked(id), nowMs: Date.now() });
+    if (refusal !== undefined) throw refusal;
+    const isRead = request.type === 'hashes' || request.type === 'read' || request.type === 'current';
+    const isCovered = grant.prefixes.some((prefix) => request.key.startsWith(prefix));
+    if (isCovered && (isRead || grant.mode !== 'read')) return request;
+    throw new HearsayError('NotPermitted', "This leaf's token is read-only or does not cover the key.");
+  }
+}

@@ -1,0 +1,37 @@
+/** Sets up files for a store on Node. A member stores, serves and frees contents. A leaf dials members for them. */
+import { FileContents } from '../node/file-contents.ts';
+import { FileServer } from '../node/file-server.ts';
+import { FileSweeper } from '../node/file-sweeper.ts';
+import type { Node } from '../node/node.ts';
+import type { Config } from '../node/options.ts';
+import { FILES_QUERY } from '../protocol/files.ts';
+import type { DialOnce } from '../transport/contract.ts';
+import { type SealSelf, sealedDial } from '../transport/seal.ts';
+import { dialWebSocket } from '../transport/ws.ts';
+import type { ObserverSlot } from './observer.ts';
+
+/** Returns the server for file connections, or null on a leaf. It stops when the store closes. */
+export function startFiles(slot: ObserverSlot, node: Node, config: Config): FileServer | null {
+  const { role, key, pace, logger } = config;
+  if (role === 'leaf') {
+    slot.files = { dial: async (self) => dialAs(config, self) };
+    return null;
+  }
+  const contents = new FileContents(node);
+  const sweeper = new FileSweeper(node, contents, pace, logger);
+  const server = new FileServer(node, contents, key, logger);
+  slot.files = { ask: (request, bytes) => contents.ask(request, bytes) };
+  slot.store?.on('closing', () => {
+    sweeper.stop();
+    server.close();
+  });
+  return server;
+}
+
+function dialAs({ key, token }: Config, self: () => SealSelf): DialOnce {
+  if (token !== null) return sealedDial(dialWebSocket, { credentials: { kind: 'leaf', token }, self });
+  return key === null ? dialWebSocket : sealedDial(dialWebSocket, { credentials: { kind: 'member', key }, self });
+}
+
+/** Whether the URL of a WebSocket request asks for a file connection. */
+export const asksForFiles = (url = ''): boolean => new URLSearchParams(url.split('?', 2)[1]).has(FILES_QUERY);

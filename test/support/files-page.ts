@@ -1,0 +1,5 @@
+/** A page with `hearsay/files`, bundled as an app's own code is (test/e2e/browser/files.test.ts). */
+import { open } from 'hearsay';
+import { filesOf } from 'hearsay/files';
+
+Object.assign(globalThis, { hearsay: { open, filesOf } });
