@@ -4,6 +4,7 @@
  */
 import { Command } from 'commander';
 import { harmless } from './controls.ts';
+import { defineApp } from './definitions/app.ts';
 import { defineCare } from './definitions/maintenance.ts';
 import { defineCluster } from './definitions/cluster.ts';
 import { examples } from './definitions/common.ts';
@@ -41,6 +42,8 @@ export function createProgram(version: string, isJson = false): Command {
     );
   program.commandsGroup('Running a node:');
   defineNode(program);
+  program.commandsGroup('Building an app:');
+  defineApp(program);
   program.commandsGroup('Reading and writing:');
   defineData(program);
   program.commandsGroup('Monitoring:');

@@ -8,7 +8,8 @@ import type { Connection, DialOnce } from '../transport/contract.ts';
 import { REDIAL_CAP_MS } from '../transport/redial.ts';
 import { isCurrent } from '../cluster/membership.ts';
 import { LATE_DIAL_MS } from '../node/dialler.ts';
-import { Mesh, type MeshLink } from '../node/mesh.ts';
+import { type Logger, silent } from '../node/logger.ts';
+import { Mesh, type MeshLink, type Refusal } from '../node/mesh.ts';
 import type { Network, NetworkOptions, PeersStatus } from '../node/network.ts';
 import type { Node } from '../node/node.ts';
 import type { Config } from '../node/options.ts';
@@ -19,6 +20,12 @@ import { notInBrowser } from './config.ts';
 const DIAL_TIMEOUT_MS = 10_000;
 
 const HINTS = ['online', 'pageshow', 'visibilitychange'] as const;
+
+/** For the refusals whose reason does not say what to do in a page. */
+const REMEDIES: Readonly<Record<string, string>> = {
+  OriginForbidden: '\nUse hearsay/vite, --serve, or --cors with a token.',
+  ClusterMismatch: '\nOpen a store with another name.',
+};
 
 export interface PageNetworkOptions extends NetworkOptions {
   readonly dial: DialOnce;
@@ -43,7 +50,7 @@ export class PageNetwork implements Network {
         node.meter.failedDials++;
         config.logger.debug(attempt, 'node unreachable');
       },
-      refused: (refusal) => config.logger.warn({ ...refusal }, 'node rejects this page until the cause is fixed'),
+      refused: (refusal) => report(refusal, config.logger),
       redialCapMs: REDIAL_CAP_MS[config.isWan ? 'wan' : 'lan'],
       dialTimeoutMs: DIAL_TIMEOUT_MS,
       lateDialMs: LATE_DIAL_MS,
@@ -90,4 +97,13 @@ export class PageNetwork implements Network {
     for (const hint of HINTS) globalThis.removeEventListener?.(hint, this.#look);
     this.#mesh.stop();
   }
+}
+
+/** Without a logger of the app's own, a refusal goes to the console. Otherwise the page would just never sync. */
+function report(refusal: Refusal, logger: Logger): void {
+  const { node, addresses, reason, code } = refusal;
+  logger.warn({ ...refusal }, 'node rejects this page until the cause is fixed');
+  // A page also tries the addresses that known members advertise. They are other origins, so that refusal is normal.
+  if (logger === silent && (node === null || code !== 'OriginForbidden'))
+    console.warn(`hearsay: ${addresses[0]} rejects this page. ${reason}${REMEDIES[code] ?? ''}`);
 }

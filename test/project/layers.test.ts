@@ -56,6 +56,7 @@ const ROOMS = [
   'src/react/',
   'src/browser/',
   'src/testing/',
+  'src/vite/',
   'src/index.ts',
 ] as const;
 /** Up to here everything is pure and synchronous: time and luck are arguments. */

@@ -1,0 +1,19 @@
+/** The definition of `new`. */
+import { type Command, Option } from 'commander';
+import type { NewOptions } from '../commands/new.ts';
+import { examples } from './common.ts';
+
+export function defineApp(program: Command): void {
+  program
+    .command('new')
+    .description('Create a web app with Vite, React and TypeScript.')
+    .argument('<directory>', 'a new or empty directory; the app is named after it')
+    .addOption(
+      new Option('--template <name>', 'todo: a shared list; notes: rich text with cursors')
+        .choices(['todo', 'notes'])
+        .default('todo'),
+    )
+    .option('--json', 'print the result as one line of JSON')
+    .addHelpText('after', examples('hearsay new my-app', 'hearsay new my-notes --template notes'))
+    .action(async (dir: string, options: NewOptions) => (await import('../commands/new.ts')).newApp(dir, options));
+}

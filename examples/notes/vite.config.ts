@@ -1,0 +1,5 @@
+import react from '@vitejs/plugin-react';
+import { hearsay, offline } from 'hearsay/vite';
+import { defineConfig } from 'vite';
+
+export default defineConfig({ plugins: [react(), hearsay(), offline()] });

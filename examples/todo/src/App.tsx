@@ -1,0 +1,95 @@
+import { useCollection, useQueryIds, useRow, useStatus, useStore } from 'hearsay/react';
+import { memo, useState } from 'react';
+import { todos } from './schema.ts';
+import { Status } from './Status.tsx';
+
+const FILTERS = { All: {}, Open: { done: false }, Done: { done: true } };
+type Filter = keyof typeof FILTERS;
+
+export function App() {
+  const [filter, setFilter] = useState<Filter>('All');
+  return (
+    <main>
+      <header>
+        <h1>To-do</h1>
+        <Status />
+      </header>
+      <NewTodo />
+      <nav aria-label="Filter">
+        {(Object.keys(FILTERS) as Filter[]).map((name) => (
+          <button key={name} aria-pressed={name === filter} onClick={() => setFilter(name)}>
+            {name}
+          </button>
+        ))}
+        <ClearDone />
+      </nav>
+      <List filter={filter} />
+    </main>
+  );
+}
+
+function NewTodo() {
+  const { insert } = useCollection(todos);
+  function add(form: FormData) {
+    const title = (form.get('title') as string).trim();
+    if (title !== '') void insert({ title });
+  }
+  return (
+    <form action={add}>
+      <input name="title" aria-label="New to-do" placeholder="What needs doing?" autoComplete="off" />
+      <button className="primary">Add</button>
+    </form>
+  );
+}
+
+/** Reads only the ids, so an edit renders its own row and not the list. */
+function List({ filter }: { filter: Filter }) {
+  const ids = useQueryIds(todos, { where: FILTERS[filter] });
+  const isLoading = useStatus((status) => status.isLoading);
+  if (ids.length === 0) return <p className="empty">{isLoading ? 'Loading…' : 'Nothing here.'}</p>;
+  return (
+    <ul>
+      {ids.map((id) => (
+        <Todo key={id} id={id} />
+      ))}
+    </ul>
+  );
+}
+
+const Todo = memo(function Todo({ id }: { id: string }) {
+  const list = useCollection(todos);
+  const todo = useRow(todos, id);
+  if (todo === undefined) return null;
+  return (
+    <li className={todo.done ? 'done' : undefined}>
+      <label>
+        <input
+          type="checkbox"
+          aria-label={`Done: ${todo.title}`}
+          checked={todo.done}
+          onChange={(event) => void list.update(id, { done: event.target.checked })}
+        />
+      </label>
+      <input
+        aria-label="Title"
+        value={todo.title}
+        onChange={(event) => void list.update(id, { title: event.target.value })}
+      />
+      <button aria-label={`Delete ${todo.title}`} onClick={() => void list.delete(id)}>
+        ×
+      </button>
+    </li>
+  );
+});
+
+function ClearDone() {
+  const store = useStore();
+  const list = useCollection(todos);
+  const ids = useQueryIds(todos, { where: { done: true } });
+  if (ids.length === 0) return null;
+  return (
+    <button className="clear" onClick={() => void store.batch(() => ids.forEach((id) => void list.delete(id)))}>
+      Clear {ids.length} done
+    </button>
+  );
+}

@@ -1,0 +1,19 @@
+import type { StoreStatus } from 'hearsay';
+import { useStatus } from 'hearsay/react';
+
+export function Status() {
+  const [tone, text] = useStatus(describe);
+  return (
+    <p className={`status ${tone}`} role="status">
+      {text}
+    </p>
+  );
+}
+
+function describe({ failure, peers, sync }: StoreStatus) {
+  if (failure !== null) return ['bad', `Not saved: ${failure.message}`];
+  if (peers.targets.some(({ state }) => state === 'linked')) return ['good', sync === 'in sync' ? 'Synced' : 'Syncing'];
+  // The console says why the node refuses this page, and what to do.
+  if (peers.targets.some(({ refusal }) => refusal !== null)) return ['bad', 'No access, saved on this device'];
+  return ['waiting', 'Offline, saved on this device'];
+}

@@ -1,0 +1,14 @@
+'use client';
+/**
+ * `hearsay/react`: a provider and hooks. Each hook renders its component only when its own result changes.
+ *
+ *     <StoreProvider store={() => open({ name: 'todo', join: [location.origin] })}>…</StoreProvider>
+ *
+ *     const ids = useQueryIds(todos, { where: { done: false } });
+ *     const todo = useRow(todos, id);
+ *     useCollection(todos).update(id, { done: true });
+ */
+export { useCollection, useQuery, useQueryIds, useRow, useStatus, useValue } from './hooks.ts';
+export { usePresence } from './presence.ts';
+export { StoreProvider, type StoreProviderProps, useStore } from './provider.ts';
+export { useLive } from './use-live.ts';

@@ -1,0 +1,256 @@
+/** `hearsay/react` in Chromium, with React's development build and Strict Mode, with and without the React Compiler. */
+import { readFileSync } from 'node:fs';
+import { createRequire } from 'node:module';
+import { build, type Plugin } from 'esbuild';
+import type { BrowserContext, Page } from 'playwright-core';
+import { createElement } from 'react';
+import { renderToString } from 'react-dom/server';
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { collection } from '../../../src/collections/index.ts';
+import { generateKey, type Store } from '../../../src/index.ts';
+import { StoreProvider, type StoreProviderProps } from '../../../src/react/index.ts';
+import { findBrowser, Profile, serveSite, type Site } from '../../support/browser.ts';
+import { eventually } from '../../support/eventually.ts';
+import { repository } from '../../support/package.ts';
+import { Summary, tasks } from '../../support/react-app.tsx';
+import type { App } from '../../support/react-page.tsx';
+import { afterEachTidy, later, openStore } from '../../support/stores.ts';
+
+afterEachTidy();
+
+/** The global of the page. */
+declare const app: App;
+
+const babel = createRequire(import.meta.url)('@babel/core') as {
+  transformSync(source: string, options: object): { code: string };
+};
+
+/** Fails the build if the compiler skips a component. */
+const reactCompiler: Plugin = {
+  name: 'react-compiler',
+  setup: (bundler) =>
+    bundler.onLoad({ filter: /react-app\.tsx$/ }, ({ path }) => {
+      const { code } = babel.transformSync(readFileSync(path, 'utf8'), {
+        filename: path,
+        parserOpts: { plugins: ['typescript', 'jsx'] },
+        plugins: [['babel-plugin-react-compiler', { panicThreshold: 'all_errors' }]],
+      });
+      expect(code).toContain('react/compiler-runtime');
+      return { contents: code, loader: 'tsx' };
+    }),
+};
+
+function fill(store: Store, count: number): PromiseLike<unknown> {
+  return store.batch(() => {
+    void store.counter('visits').add(3);
+    for (let rank = 0; rank < count; rank++)
+      void collection(store, tasks).insert({ id: `t${rank}`, title: `task ${rank}`, rank });
+  });
+}
+
+const SUMMARY = '3 visits, 1 key, task 0+task 1, task 0, null, 0 others';
+
+const shows = (page: Page, text: string, selector = 'main'): Promise<void> =>
+  eventually(async () => expect(await page.textContent(selector)).toBe(text));
+
+const rendersOf = (page: Page): Promise<string[]> => page.evaluate(() => app.renders.splice(0));
+
+const command = findBrowser();
+let profile: Profile | undefined;
+let browser: BrowserContext;
+beforeAll(async () => {
+  if (command !== undefined) browser = await (profile = new Profile(command)).start();
+});
+afterAll(() => profile?.end());
+
+describe.skipIf(command === undefined).each([
+  ['plain', []],
+  ['compiled', [reactCompiler]],
+])('%s components', (_, plugins) => {
+  let site: Site;
+  let storeCount = 0;
+  beforeAll(async () => {
+    const { outputFiles } = await build({
+      absWorkingDir: repository,
+      entryPoints: ['test/support/react-page.tsx'],
+      bundle: true,
+      write: false,
+      format: 'esm',
+      target: 'es2022',
+      logLevel: 'warning',
+      plugins,
+    });
+    site = await serveSite(undefined, outputFiles[0]?.text);
+  });
+  afterAll(() => site.close());
+
+  /** The test fails if the page logs an error, which is how React reports a loop or a hydration mismatch. */
+  async function newPage(expected?: RegExp): Promise<Page> {
+    const page = await browser.newPage();
+    const errors: string[] = [];
+    page.on('pageerror', (error) => errors.push(String(error)));
+    page.on('console', (message) => message.type() === 'error' && errors.push(message.text()));
+    later(async () => {
+      await page.close();
+      expect(
+        errors.filter((text) => !/data:,|^WebSocket connection/.test(text) && expected?.test(text) !== true),
+      ).toEqual([]);
+    });
+    await page.goto(site.origin);
+    return page;
+  }
+
+  /** Starts a node with `count` rows. The first tab leads, and later ones follow. */
+  async function start(count: number) {
+    const listen = { port: 0, cors: [site.origin] };
+    const node = await openStore({
+      storage: 'memory',
+      key: generateKey(),
+      alone: true,
+      listen,
+      pace: 'lan',
+      detector: 'lan',
+    });
+    await fill(node, count);
+    const token = await node.createToken({ name: 'page', mode: 'write' });
+    const options = { name: `store ${storeCount++}`, join: [`http://127.0.0.1:${node.port}`], token };
+    const newTab = async (): Promise<Page> => {
+      const page = await newPage();
+      await page.evaluate(async (given) => (await app.open(given)).synced(), options);
+      return page;
+    };
+    return { node, newTab };
+  }
+
+  test('the first render has the data, and one change among 1,000 rows renders one row', async () => {
+    const { node, newTab } = await start(1_000);
+    const page = await newTab();
+    expect(await page.evaluate(() => app.show(app.stores[0]!, 'summary'))).toBe(SUMMARY);
+    await page.evaluate(() => app.show(app.stores[0]!, 'tasks'));
+    expect(new Set((await rendersOf(page)).filter((entry) => entry.startsWith('list')))).toEqual(
+      new Set(['list of 1000']),
+    );
+
+    await page.evaluate(() => void app.tasks().update('t500', { votes: { add: 1 } }));
+    await shows(page, '1', '#t500-votes');
+    await page.evaluate(() => app.stores[0]?.synced());
+    expect(await rendersOf(page)).toEqual(['t500']);
+
+    await collection(node, tasks).update('t7', { votes: { add: 2 } });
+    await shows(page, '2', '#t7-votes');
+    expect(await rendersOf(page)).toEqual(['t7']);
+
+    await collection(node, tasks).delete('t8');
+    await page.waitForSelector('#t8', { state: 'detached' });
+    expect(await rendersOf(page)).toEqual(['list of 999']);
+  });
+
+  test('typing in the middle of an input keeps its text and caret during remote changes, in a leader and a follower', async () => {
+    const { node, newTab } = await start(2);
+    const pages = [await newTab(), await newTab()];
+    const rows = collection(node, tasks);
+    // Each change renders the very rows that are being edited.
+    const vote = (): void => void node.batch(() => ['t0', 't1'].map((id) => rows.update(id, { votes: { add: 1 } })));
+    const timer = setInterval(vote, 10);
+    later(() => clearInterval(timer));
+    const typed = 'the quick brown fox jumps';
+    for (const [i, page] of pages.entries()) {
+      await page.bringToFront();
+      await page.evaluate(() => app.show(app.stores[0]!, 'tasks'));
+      const input = page.locator(`#t${i}`);
+      await input.focus();
+      await input.evaluate((element: HTMLInputElement) => element.setSelectionRange(2, 2));
+      const votes = (): Promise<string | null> => page.textContent(`#t${i}-votes`);
+      for (const part of typed.split(/(?= )/)) {
+        const before = await votes();
+        await page.keyboard.type(part);
+        await eventually(async () => expect(await votes()).not.toBe(before));
+      }
+      const title = `ta${typed}sk ${i}`;
+      await eventually(() => expect(rows.get(`t${i}`)?.title).toBe(title));
+      const state = await input.evaluate(({ value, selectionStart }: HTMLInputElement) => [value, selectionStart]);
+      expect(state).toEqual([title, 2 + typed.length]);
+    }
+  });
+
+  test('inline options and functions follow the props and the data, and do not loop', async () => {
+    const { node, newTab } = await start(4);
+    const page = await newTab();
+    const filter = (least: string) => page.evaluate((given) => app.show(app.stores[0]!, 'filtered', given), least);
+    await filter('2');
+    await shows(page, 't3,t2 t2 leaf 2');
+    await rendersOf(page);
+    await filter('1');
+    await shows(page, 't3,t2,t1 t1 leaf 1');
+    await collection(node, tasks).update('t0', { rank: 1 });
+    await shows(page, 't3,t2,t0,t1 t0,t1 leaf 1');
+    // Each of the two changes renders once for itself and once for the effect's state.
+    expect(await rendersOf(page)).toHaveLength(4);
+  });
+
+  test('presence shows the other tab without a gap between its states, and the status follows the node', async () => {
+    const { node, newTab } = await start(0);
+    const [one, two] = [await newTab(), await newTab()];
+    const visit = (page: Page, ...given: [room: string, name?: string]) =>
+      page.evaluate((args) => app.show(app.stores[0]!, 'visitor', ...args), given);
+    await visit(one, 'hall', 'one');
+    await visit(two, 'hall', 'two');
+    await Promise.all([shows(one, '[two][two]'), shows(two, '[one][one]')]);
+    await rendersOf(one);
+    await visit(two, 'hall', 'second');
+    await shows(one, '[second][second]');
+    expect(await rendersOf(one)).toEqual(['[second]', '[second]']);
+    await visit(two, 'hall');
+    await shows(one, '[][]');
+    expect(await visit(two, 'yard', 'two')).toBe('[][]');
+    await visit(one, 'yard', 'one');
+    await shows(one, '[two][two]');
+    await two.evaluate(() => app.show(app.stores[0]!, 'sync'));
+    await Promise.all([shows(one, '[][]'), shows(two, 'in sync')]);
+    await node.close();
+    await shows(two, 'cut off');
+  });
+
+  test('an inline function opens one store, which closes with the provider, and a failure reaches the boundary', async () => {
+    const page = await newPage(/InvalidOption|NotInBrowser|Not available in a browser/);
+    const show = () => page.evaluate(() => app.show(() => app.open({ name: 'owned' }), 'sync'));
+    expect(await show()).toBe('opening');
+    await shows(page, 'in sync');
+    expect(await show()).toBe('in sync');
+    await page.evaluate(() => app.unmount());
+    await eventually(async () => expect(await page.evaluate(() => app.events)).toEqual(['open', 'closing']));
+
+    // A promise belongs to the caller.
+    await page.evaluate(() => app.show(app.open({ name: 'lent' }), 'sync'));
+    await shows(page, 'in sync');
+    await page.evaluate(() => app.show(() => app.open({ dir: 'none' }), 'sync'));
+    await shows(page, 'failed: NotInBrowser');
+    expect(await page.evaluate(() => app.events.slice(2))).toEqual(['open', 'open']);
+  });
+
+  test("hydration adopts the server's HTML, of the fallback and of an open store", async () => {
+    const htmlOf = (store: StoreProviderProps['store']): string =>
+      renderToString(
+        createElement(StoreProvider, { store, fallback: createElement('p', null, 'opening') }, createElement(Summary)),
+      );
+    const { node, newTab } = await start(3);
+    const page = await newTab();
+
+    const fallback = htmlOf(() => expect.unreachable('the server must not open a store'));
+    expect(fallback).toBe('<p>opening</p>');
+    await page.evaluate((html) => void app.hydrate(async () => app.stores[0]!, html), fallback);
+    await shows(page, SUMMARY);
+
+    const other = await newTab();
+    expect(htmlOf(node)).toBe(`<p>${SUMMARY}</p>`);
+    const element = await other.evaluateHandle((html) => app.hydrate(app.stores[0]!, html), htmlOf(node));
+    await eventually(async () => expect(await rendersOf(other)).toContain(SUMMARY));
+    await node.counter('visits').add(1);
+    await shows(other, SUMMARY.replace('3', '4'));
+    expect(await element.evaluate((adopted) => adopted?.isConnected)).toBe(true);
+  });
+});
+
+test('a hook without a provider says what is missing', () => {
+  expect(() => renderToString(createElement(Summary))).toThrow('<StoreProvider>');
+});

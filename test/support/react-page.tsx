@@ -1,0 +1,69 @@
+/** The page of react.test.ts: the components of react-app.tsx under Strict Mode, on the browser build of the store. */
+import { open, type OpenOptions } from 'hearsay';
+import { type ReactNode, StrictMode } from 'react';
+import { flushSync } from 'react-dom';
+import { createRoot, hydrateRoot, type Root } from 'react-dom/client';
+import { collection } from '../../src/collections/index.ts';
+import type { Store } from '../../src/index.ts';
+import { StoreProvider, type StoreProviderProps } from '../../src/react/index.ts';
+import { Boundary, Filtered, renders, Summary, Sync, Tasks, tasks, Visitor } from './react-app.tsx';
+
+const element = document.body.appendChild(document.createElement('main'));
+let root: Root | undefined;
+
+const VIEWS = {
+  tasks: () => <Tasks />,
+  summary: () => <Summary />,
+  sync: () => <Sync />,
+  filtered: (least: string) => <Filtered least={Number(least)} />,
+  // The second component only listens.
+  visitor: (room: string, name?: string) => (
+    <>
+      <Visitor room={room} name={name} />
+      <Visitor room={room} />
+    </>
+  ),
+};
+
+type Given = StoreProviderProps['store'];
+
+const treeOf = (store: Given, view: ReactNode): ReactNode => (
+  <StrictMode>
+    <Boundary>
+      <StoreProvider store={store} fallback={<p>opening</p>}>
+        {view}
+      </StoreProvider>
+    </Boundary>
+  </StrictMode>
+);
+
+const app = {
+  renders,
+  /** Every store that was opened, the latest first. */
+  stores: [] as Store[],
+  /** The calls of `open`, and the `closing` events. */
+  events: [] as string[],
+  async open(options: OpenOptions): Promise<Store> {
+    app.events.push('open');
+    const store = (await open(options)) as unknown as Store;
+    app.stores.unshift(store.on('closing', () => app.events.push('closing')));
+    return store;
+  },
+  tasks: () => collection(app.stores[0] as Store, tasks),
+  show(store: Given, view: keyof typeof VIEWS, first = '', second?: string): string {
+    flushSync(() => (root ??= createRoot(element)).render(treeOf(store, VIEWS[view](first, second))));
+    return element.textContent;
+  },
+  hydrate(store: Given, html: string): Element | null {
+    element.innerHTML = html;
+    root = hydrateRoot(element, treeOf(store, <Summary />));
+    return element.firstElementChild;
+  },
+  unmount(): void {
+    root?.unmount();
+    root = undefined;
+  },
+};
+
+export type App = typeof app;
+Object.assign(globalThis, { app });
