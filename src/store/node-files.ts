@@ -21,7 +21,7 @@ export function startFiles(slot: ObserverSlot, node: Node, config: Config): File
   const sweeper = new FileSweeper(node, contents, pace, logger);
   const server = new FileServer(node, contents, key, logger);
   slot.files = { ask: (request, bytes) => contents.ask(request, bytes) };
-  slot.store?.on('closing', () => {
+  (slot.store as { on(name: 'closing', listener: () => void): unknown }).on('closing', () => {
     sweeper.stop();
     server.close();
   });
