@@ -113,7 +113,7 @@ export class Source implements Observer {
     return isSettled;
   }
 
-  /** True during a local write or batch. Reads then show edits that may never be applied, so do not cache them. */
+  /** True during a local write or batch. Reads then show its edits. A step reports their paths, even if the batch fails. */
   get isWriting(): boolean {
     return this.#before !== null;
   }
@@ -149,13 +149,18 @@ export class Source implements Observer {
     let write: Write | undefined;
     let edited: Path[] = [];
     try {
-      if (what !== null && this.#stepListeners.size + this.#writeListeners.size > 0) this.#note(what, before);
+      // The first listener may be added later in the same batch.
+      const isWatched = !isOutermost || this.#stepListeners.size + this.#writeListeners.size > 0;
+      if (what !== null && isWatched) this.#note(what, before);
       write = run();
       if (what !== null) this.#view.edit(what);
     } finally {
       if (isOutermost) {
         this.#before = null;
         edited = this.#view.endWrite(write !== undefined);
+        // A value that was read inside a failed batch shows edits that were never applied.
+        if (write === undefined && what === null && before.size > 0)
+          this.#tell(this.#stepListeners, [...before.keys()]);
       }
     }
     if (isOutermost) {

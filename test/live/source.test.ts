@@ -92,10 +92,12 @@ test('local writes to held-back records show at once and once, without the remot
     ['old', 'old', 'old', undefined, 1],
     ['mine', 'old', 'old', undefined, 1],
     ['mine', 'old', undefined, undefined, 1],
+    // The failed batch reports its paths, which are unchanged.
+    ['mine', 'old', undefined, undefined, 1],
   ]);
   valve.open();
   await until(() => sourceOf(leaf).isSettled);
-  expect(steps.slice(3)).toEqual([['mine', 'new', undefined, 'new', 6]]);
+  expect(steps.slice(4)).toEqual([['mine', 'new', undefined, 'new', 6]]);
 });
 
 test('a change whose cause never arrives is shown as loading, and then delays nothing', async () => {
