@@ -178,7 +178,8 @@ test('bytes of an unfinished message keep a link open, until they stop', async (
   await vi.advanceTimersByTimeAsync(60_000);
   expect(hub.status().links).toContainEqual(expect.objectContaining({ role: 'leaf' }));
   clearInterval(trickle);
-  await within(16, () => hub.status().links.every(({ role }) => role === null));
+  // The limit of silence is 15 s from the next heartbeat, whose interval is random.
+  await within(17, () => hub.status().links.every(({ role }) => role === null));
 });
 
 test('a large clock extends the time for comparing clocks', () => {
