@@ -9,10 +9,10 @@
  *
  * `~edited` sorts after `id`, so an import that is cut into batches never shows it first.
  */
-import type { StandardSchemaV1 } from '@standard-schema/spec';
 import { HearsayError } from '../../crdts/error.ts';
 import { WeakCache } from '../live/weak-cache.ts';
 import { type Field, type Fields, type Row, schemaOf } from './fields.ts';
+import type { Validator } from './validator.ts';
 
 export const ID = 'id';
 export const EDITED = '~edited';
@@ -28,7 +28,7 @@ export interface Column {
   readonly name: string;
   readonly storedName: string;
   readonly type: 'register' | 'counter' | 'set';
-  readonly schema: StandardSchemaV1;
+  readonly schema: Validator;
 }
 
 export type RowOf<D> = D extends Definition<infer F> ? Row<F> : never;
@@ -82,12 +82,12 @@ export const defineCollection = <F extends Fields>(
 
 const invalid = (text: string): HearsayError => new HearsayError('InvalidOption', text);
 
-const ofType = (fallback: string | number | boolean): StandardSchemaV1 =>
+const ofType = (fallback: string | number | boolean): Validator =>
   schemaOf((value = fallback) =>
     typeof value === typeof fallback ? { value } : { issues: [{ message: `expected a ${typeof fallback}` }] },
   );
 
-const INTEGER: StandardSchemaV1 = schemaOf((value = 0) =>
+const INTEGER: Validator = schemaOf((value = 0) =>
   Number.isSafeInteger(value) ? { value } : { issues: [{ message: 'expected an integer' }] },
 );
 

@@ -1,6 +1,6 @@
 /** The fields of a collection's schema, and the types of rows that follow from them. */
-import type { StandardSchemaV1 } from '@standard-schema/spec';
 import type { Storable, Value } from '../../crdts/value.ts';
+import type { InputOf, OutputOf, Validator, Verdict } from './validator.ts';
 
 export interface CounterField {
   readonly kind: 'counter';
@@ -8,7 +8,7 @@ export interface CounterField {
 
 export interface SetField<In = unknown, Out = In> {
   readonly kind: 'set';
-  readonly element: StandardSchemaV1<In, Out>;
+  readonly element: Validator<In, Out>;
 }
 
 export interface RenamedField<Inner extends PlainField = PlainField> {
@@ -18,23 +18,23 @@ export interface RenamedField<Inner extends PlainField = PlainField> {
 }
 
 /** A string, number or boolean is the field's default, and gives its type. */
-type PlainField = StandardSchemaV1 | string | number | boolean | CounterField | SetField;
+type PlainField = Validator | string | number | boolean | CounterField | SetField;
 
 export type Field = PlainField | RenamedField;
 
 export type Fields = { readonly [name: string]: Field };
 
-export const schemaOf = <In, Out>(
-  validate: (value: unknown) => StandardSchemaV1.Result<Out>,
-): StandardSchemaV1<In, Out> => ({ '~standard': { version: 1, vendor: 'hearsay', validate } });
+export const schemaOf = <In, Out>(validate: (value: unknown) => Verdict<Out>): Validator<In, Out> => ({
+  '~standard': { version: 1, vendor: 'hearsay', validate },
+});
 
 /**
  * A field of any storable type, which is not checked at run time. Without a default it is required. For an optional
  * field, pass `undefined`: `field<Date | undefined>(undefined)`.
  */
-export function field<T extends Storable<T> = Value>(): StandardSchemaV1<T, T>;
-export function field<T extends Storable<T> | undefined>(fallback: T): StandardSchemaV1<T | undefined, T>;
-export function field(...fallback: readonly unknown[]): StandardSchemaV1 {
+export function field<T extends Storable<T> = Value>(): Validator<T, T>;
+export function field<T extends Storable<T> | undefined>(fallback: T): Validator<T | undefined, T>;
+export function field(...fallback: readonly unknown[]): Validator {
   return schemaOf((value) => {
     if (value !== undefined) return { value };
     return fallback.length > 0 ? { value: fallback[0] } : { issues: [{ message: 'a value is required' }] };
@@ -46,8 +46,8 @@ export const counter = (): CounterField => ({ kind: 'counter' });
 
 /** A set, in which an addition wins over a concurrent removal. It starts empty. `element` validates each element. */
 export function set<T extends Storable<T> = Value>(): SetField<T>;
-export function set<In, Out>(element: StandardSchemaV1<In, Out>): SetField<In, Out>;
-export function set(element: StandardSchemaV1 = field()): SetField {
+export function set<In, Out>(element: Validator<In, Out>): SetField<In, Out>;
+export function set(element: Validator = field()): SetField {
   return { kind: 'set', element };
 }
 
@@ -65,23 +65,23 @@ type Plain<F> = F extends RenamedField<infer Inner> ? Inner : F;
 
 type Widened<F> = F extends string ? string : F extends number ? number : boolean;
 
-type Output<F> = F extends StandardSchemaV1
-  ? StandardSchemaV1.InferOutput<F>
+type Output<F> = F extends Validator
+  ? OutputOf<F>
   : F extends CounterField
     ? number
     : F extends SetField<unknown, infer Out>
       ? readonly Out[]
       : Widened<F>;
 
-type Given<F> = F extends StandardSchemaV1
-  ? StandardSchemaV1.InferInput<F>
+type Given<F> = F extends Validator
+  ? InputOf<F>
   : F extends CounterField
     ? number | undefined
     : F extends SetField<infer In, unknown>
       ? readonly In[] | undefined
       : Widened<F> | undefined;
 
-type Change<F> = F extends StandardSchemaV1
+type Change<F> = F extends Validator
   ? never
   : F extends CounterField
     ? { readonly add: number }

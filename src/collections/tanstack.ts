@@ -9,7 +9,6 @@
  * Limitation: TanStack DB commits each collection by itself. A batch that changes two collections reaches it as two
  * commits, and a collection with a mutation under way takes its commit only when that mutation is durable.
  */
-import type { StandardSchemaV1 } from '@standard-schema/spec';
 import type { CollectionConfig, PendingMutation } from '@tanstack/db';
 import { HearsayError } from '../../crdts/error.ts';
 import { isEqual } from '../live/sharing.ts';
@@ -21,6 +20,7 @@ import { type Column, type Definition, ID } from './definition.ts';
 import { type Fields, type Input, type Patch, type Row, schemaOf } from './fields.ts';
 import { newId } from './ids.ts';
 import { type Issue, isValid, validate } from './validation.ts';
+import type { Validator, Verdict } from './validator.ts';
 
 type Values = { readonly [name: string]: unknown };
 
@@ -31,8 +31,8 @@ type Mutation = Pick<PendingMutation, 'type' | 'key' | 'original' | 'modified' |
 export type HearsayCollectionOptions<F extends Fields> = CollectionConfig<
   Row<F>,
   string,
-  StandardSchemaV1<Input<F>, Row<F>>
-> & { schema: StandardSchemaV1<Input<F>, Row<F>> };
+  Validator<Input<F>, Row<F>>
+> & { schema: Validator<Input<F>, Row<F>> };
 
 interface Target {
   readonly store: AppStore<Write>;
@@ -79,7 +79,7 @@ export function hearsayCollectionOptions<F extends Fields>(
   return {
     id: definition.name,
     getKey: ({ id }) => id,
-    schema: schemaOf((values) => completed(definition, values as Values, shown) as StandardSchemaV1.Result<Row<F>>),
+    schema: schemaOf((values) => completed(definition, values as Values, shown) as Verdict<Row<F>>),
     sync,
     onInsert: writeTransaction,
     onUpdate: writeTransaction,
@@ -140,7 +140,7 @@ function completed(
   { columns }: Definition,
   values: Values,
   shown: (id: string) => Values | undefined,
-): StandardSchemaV1.Result<Values> {
+): Verdict<Values> {
   const row: Record<string, unknown> = { ...values, [ID]: values[ID] ?? newId() };
   const current = shown(row[ID] as string);
   const issues: Issue[] = [];
