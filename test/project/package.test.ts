@@ -88,7 +88,9 @@ describe('the package', () => {
     const texts = packed.paths.filter((path) => /\.(md|ts)$/.test(path) && !path.startsWith('dist/'));
     const names = texts.flatMap((path) => namedIn(textOf(path)).map((name) => ({ path, name })));
     expect(names.map(({ name }) => name)).toContain('docs/reference/HTTP.md');
-    const lost = names.filter(({ name }) => !isNameIn([...packed.paths, ...inRepository], name));
+    // An app template names its files from its own root.
+    const inApps = packed.paths.flatMap((path) => /^examples\/\w+\/(src\/.*)/.exec(path)?.[1] ?? []);
+    const lost = names.filter(({ name }) => !isNameIn([...packed.paths, ...inRepository, ...inApps], name));
     expect(lost.map(({ path, name }) => `${path}: ${name}`)).toEqual([]);
   });
 
