@@ -233,6 +233,39 @@ export async function createToken(name: string, { json, mode, prefix, ttl, ...op
   await print(answer.token);
 }
 
+export interface IssueOptions extends NodeOptions {
+  readonly read?: readonly string[];
+  readonly write?: readonly string[];
+  /** ms */
+  readonly ttl?: number;
+  /** bytes */
+  readonly quota?: number;
+}
+
+export async function issueToken(
+  user: string,
+  { json, read, write, ttl, quota, ...options }: IssueOptions,
+): Promise<void> {
+  if (read === undefined && write === undefined)
+    throw usageFailure('The token would allow nothing.', 'Pass --read, --write or both.');
+  if (ttl === 0 || (ttl ?? 0) > USER_TTL_MS_MAX)
+    throw usageFailure('--ttl must be longer than 0 and at most 30d.', 'For a longer life, use: hearsay token create');
+  const answer = await connect(options).issueToken({ user, read, write, ttlMs: ttl, quotaBytes: quota });
+  if (json) return printJson(answer);
+  note(`Issued token ${answer.id}. It expires at ${new Date(answer.expiresMs).toISOString()}, and is not listed.`);
+  for (const each of read ?? []) tellOfWildcards(each, '--read');
+  for (const each of write ?? []) tellOfWildcards(each, '--write');
+  await print(answer.token);
+}
+
+const USER_TTL_MS_MAX = 30 * 86_400_000;
+
+export async function revokeUser(user: string, { json, ...options }: NodeOptions): Promise<void> {
+  const answer = await connect(options).revokeUser(user);
+  if (json) return printJson(answer);
+  note(`Revoked all tokens issued to '${oneLine(user)}' so far. Other members reject them once they have synced.`);
+}
+
 export async function listTokens({ json, ...options }: NodeOptions): Promise<void> {
   const items = await connect(options).tokens();
   if (json) {
@@ -254,7 +287,7 @@ export async function listTokens({ json, ...options }: NodeOptions): Promise<voi
 
 export async function revokeToken(given: string, { json, ...options }: NodeOptions): Promise<void> {
   const client = connect(options);
-  const id = /^[0-9a-f]{16}$/.test(given) ? given : await idOfToken(client, given);
+  const id = /^([0-9a-f]{8}){2,3}$/.test(given) ? given : await idOfToken(client, given);
   const answer = await client.revokeToken(id);
   if (json) return printJson(answer);
   note(`Revoked token ${id}. This node rejects it immediately, and other members do once they have synced.`);

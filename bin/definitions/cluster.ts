@@ -1,8 +1,8 @@
 /** Definitions of the cluster commands: membership, invitations, keys and tokens. */
 import type { NodeOptions } from '../source.ts';
 import { type Command, Option } from 'commander';
-import { parseDuration, parseTimeout } from '../arguments.ts';
-import type { InviteOptions, LeaveOptions, RemoveOptions, TokenOptions } from '../commands/cluster.ts';
+import { parseCount, parseDuration, parseTimeout } from '../arguments.ts';
+import type { InviteOptions, IssueOptions, LeaveOptions, RemoveOptions, TokenOptions } from '../commands/cluster.ts';
 import { usageFailure } from '../failure.ts';
 import { examples, lookCommand, nodeCommand } from './common.ts';
 
@@ -63,7 +63,7 @@ export function defineCluster(program: Command): void {
 
   const tokenCommands = program
     .command('token')
-    .description('Create, list and revoke tokens for leaves and remote HTTP clients.')
+    .description('Create, issue, list and revoke tokens for leaves and remote HTTP clients.')
     .addHelpText('after', examples('hearsay token create phone --write --prefix user:', 'hearsay token list --json'));
 
   nodeCommand(tokenCommands, 'create', 'Create a token and print it. It is shown only once.')
@@ -86,6 +86,15 @@ export function defineCluster(program: Command): void {
     )
     .action(async (name: string, options: TokenOptions) => (await cluster()).createToken(name, options));
 
+  nodeCommand(tokenCommands, 'issue', 'Issue a short-lived token to a user and print it. It is not listed.')
+    .argument('<user>', "your application's id of the user")
+    .option('--read <prefixes...>', 'allow reading keys with these prefixes')
+    .option('--write <prefixes...>', 'allow reading and writing keys with these prefixes')
+    .option('--ttl <duration>', 'expire after this time, at most 30d; default: 1h', parseDuration)
+    .option('--quota <bytes>', 'size quota in bytes; default: none', parseCount(0, 2 ** 52))
+    .addHelpText('after', examples('hearsay token issue ann --write user:ann/ --read team:7/ --ttl 12h'))
+    .action(async (user: string, options: IssueOptions) => (await cluster()).issueToken(user, options));
+
   nodeCommand(tokenCommands, 'list', 'List the tokens, without their secrets.')
     .addHelpText('after', examples('hearsay token list', 'hearsay token list --json'))
     .action(async (options: NodeOptions) => (await cluster()).listTokens(options));
@@ -94,4 +103,9 @@ export function defineCluster(program: Command): void {
     .argument('<token>', 'token id, id prefix or name')
     .addHelpText('after', examples('hearsay token revoke phone'))
     .action(async (token: string, options: NodeOptions) => (await cluster()).revokeToken(token, options));
+
+  nodeCommand(tokenCommands, 'revoke-user', 'Revoke all tokens that were issued to a user so far.')
+    .argument('<user>', "your application's id of the user")
+    .addHelpText('after', examples('hearsay token revoke-user ann'))
+    .action(async (user: string, options: NodeOptions) => (await cluster()).revokeUser(user, options));
 }

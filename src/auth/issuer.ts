@@ -1,14 +1,72 @@
-/** Creates and verifies tokens (token.ts). Both need the cluster key, so only members can do this. */
+/** Creates and verifies tokens (token.ts). Both need the cluster key. */
 import { HearsayError } from '../../crdts/error.ts';
+import { type Revocable, USER_TOKEN_MS_MAX } from '../cluster/revocations.ts';
 import { hex } from '../protocol/terms.ts';
-import type { ClusterKey } from './key.ts';
+import { ClusterKey, parseKey } from './key.ts';
 import { nodePrimitives } from './node-primitives.ts';
-import { invalidToken, newClaims, parseToken, pskOf, Token, type TokenClaims } from './token.ts';
+import { decodeClaims, invalidToken, newClaims, parseToken, pskOf, Token, type TokenClaims } from './token.ts';
 
 /** `expiresMs` is rounded up to a whole second. Throws `InvalidToken` for invalid claims. */
 export function createToken(key: ClusterKey, wanted: Omit<TokenClaims, 'id'>, id: string = randomId()): Token {
   const [claims, bytes] = newClaims({ ...wanted, id });
   return new Token(claims, bytes, secretOf(key, bytes));
+}
+
+export interface IssueOptions {
+  /** The application's id of the user: 1–255 bytes of UTF-8, without control characters. It is not secret. */
+  readonly user: string;
+  /** Key prefixes that the user may read. `read` and `write` together need 1–100 prefixes. */
+  readonly read?: readonly string[] | undefined;
+  /** Key prefixes that the user may read and write. */
+  readonly write?: readonly string[] | undefined;
+  /** The life of the token, at most 30 days. Default: one hour. The expiry is rounded up to a whole second. */
+  readonly ttlMs?: number | undefined;
+  /** The size quota, which members enforce. Default: none. */
+  readonly quotaBytes?: number | undefined;
+}
+
+const ISSUE_OPTIONS = ['user', 'read', 'write', 'ttlMs', 'quotaBytes'];
+const TTL_MS_DEFAULT = 3_600_000;
+const USER_BYTES_MAX = 255;
+
+/**
+ * Issues a token to a user. It needs only the cluster key, and stores nothing. Throws `InvalidKey`, or `InvalidToken`
+ * for invalid options.
+ */
+export function issueToken(key: ClusterKey | string, options: IssueOptions): string {
+  return issueUserToken(key instanceof ClusterKey ? key : parseKey(String(key ?? '')), options, Date.now()).text();
+}
+
+/** The token is dated after `cutoffMs`, the cutoff of the user's latest revocation. Throws `InvalidToken`. */
+export function issueUserToken(key: ClusterKey, options: IssueOptions, nowMs: number, cutoffMs = -1): Token {
+  checkUser(options?.user);
+  const { user, read = [], write = [], ttlMs = TTL_MS_DEFAULT, quotaBytes } = options;
+  // A misspelled limit would otherwise grant more than intended.
+  const unknown = Object.keys(options).find((name) => !ISSUE_OPTIONS.includes(name));
+  if (unknown !== undefined) throw invalidToken(`${JSON.stringify(unknown)} is not one of ${ISSUE_OPTIONS.join(', ')}`);
+  if (!Array.isArray(read) || !Array.isArray(write)) throw invalidToken('read and write must be arrays of prefixes');
+  if (!(typeof ttlMs === 'number' && ttlMs > 0 && ttlMs <= USER_TOKEN_MS_MAX))
+    throw invalidToken('its life must be longer than 0 and at most 30 days');
+  if (quotaBytes !== undefined && !(Number.isInteger(quotaBytes) && quotaBytes >= 0 && quotaBytes <= 2 ** 52))
+    throw invalidToken('the quota must be a whole number of bytes, from 0 to 2^52');
+  const claims = {
+    mode: write.length > 0 ? 'write' : 'read',
+    expiresMs: nowMs + ttlMs,
+    prefixes: [...read, ...write],
+    writable: write,
+    user,
+    issuedMs: Math.max(nowMs, cutoffMs + 1),
+    ...(quotaBytes !== undefined && { quotaBytes }),
+  } as const;
+  return createToken(key, claims, randomId(12));
+}
+
+/** Throws `InvalidToken`. */
+export function checkUser(user: unknown): void {
+  const isText = typeof user === 'string' && /^[^\p{Cc}\p{Surrogate}]+$/u.test(user);
+  if (isText && Buffer.byteLength(user) <= USER_BYTES_MAX) return;
+  const text = `A user id is a string of 1–${USER_BYTES_MAX} bytes without control characters.`;
+  throw new HearsayError('InvalidToken', text);
 }
 
 /** Returns the secret pre-shared key for a handshake with a leaf that presents these claims, valid or not. */
@@ -17,7 +75,8 @@ export const pskOfClaims = (key: ClusterKey, claimBytes: Uint8Array): Uint8Array
 
 /** The inputs for checking revocation and expiry. */
 export interface TokenCheck {
-  readonly isRevoked: (id: string) => boolean;
+  /** `token` has the claims of the token with this id. */
+  readonly isRevoked: (id: string, token: Revocable) => boolean;
   /** Wall-clock time. */
   readonly nowMs: number;
 }
@@ -28,17 +87,19 @@ export function verifyToken(text: string, key: ClusterKey, check: TokenCheck): T
   if (!token.hasSecret(nodePrimitives, secretOf(key, token.claimBytes))) {
     throw invalidToken('it was not created with the key of this cluster');
   }
-  const refusal = refusalOf(token.claims, check);
+  const claims = decodeClaims(token.claimBytes);
+  const refusal = refusalOf(claims, check);
   if (refusal !== undefined) throw refusal;
-  return token.claims;
+  return claims;
 }
 
 /** Returns a `TokenRevoked` or `TokenExpired` error for an authentic token, or undefined if it is still valid. */
 export function refusalOf(
-  { id, expiresMs }: Pick<TokenClaims, 'id' | 'expiresMs'>,
+  token: Revocable & Pick<TokenClaims, 'expiresMs'>,
   { isRevoked, nowMs }: TokenCheck,
 ): HearsayError | undefined {
-  if (isRevoked(id)) return new HearsayError('TokenRevoked', `Token ${id} was revoked. Get a new one.`, { id });
+  const { id, expiresMs } = token;
+  if (isRevoked(id, token)) return new HearsayError('TokenRevoked', `Token ${id} was revoked. Get a new one.`, { id });
   if (expiresMs === null || nowMs < expiresMs) return undefined;
   const when = new Date(expiresMs).toISOString();
   return new HearsayError('TokenExpired', `Token ${id} expired at ${when}. Get a new one.`, {
@@ -49,4 +110,4 @@ export function refusalOf(
 
 const secretOf = (key: ClusterKey, claimBytes: Uint8Array): Uint8Array => nodePrimitives.hmac(key.tokenKey, claimBytes);
 
-const randomId = (): string => hex(nodePrimitives.randomBytes(8));
+const randomId = (byteCount = 8): string => hex(nodePrimitives.randomBytes(byteCount));

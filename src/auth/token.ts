@@ -10,6 +10,15 @@
  *             number of prefixes · the sorted prefixes
  *     secret  HMAC-SHA256(token key, claims); the token key is derived from the cluster key (key.ts)
  *
+ * A *user token* has version 2. It names a user, always expires, and is never `admin`. Its id has 12 bytes, so an id
+ * alone shows that its revocation may expire. Its claims continue after the prefixes:
+ *
+ *     one byte per prefix (1 if it is writable) · user · issue time (in ms) · quota (in bytes plus 1, 0 for none) ·
+ *     number of spaces (0)
+ *
+ * The last field is reserved for rights to named spaces, which would follow it. Any other count is refused. The text
+ * still begins with `ht1_`, so a node that knows only version 1 reports the version as the reason for its refusal.
+ *
  * A member can derive any token's secret from its claims, so verifying a token needs no stored state except
  * revocations. Changing a claim invalidates the secret. The claims are public: a leaf sends them before it proves that
  * it knows the secret.
@@ -32,14 +41,22 @@ export const TOKEN_MODES = ['read', 'write', 'admin'] as const;
 export type TokenMode = (typeof TOKEN_MODES)[number];
 
 export interface TokenClaims {
-  /** 16 hexadecimal digits. */
+  /** 16 hexadecimal digits, or 24 for a user token. */
   readonly id: string;
   /** Each mode includes the earlier ones in `TOKEN_MODES`. */
   readonly mode: TokenMode;
   /** Wall-clock expiry time, a whole number of seconds in ms. Null if the token never expires. */
   readonly expiresMs: number | null;
-  /** 1–100 sorted, distinct key prefixes. The empty prefix covers all keys. */
+  /** 1–100 sorted, distinct key prefixes that may be read. The empty prefix covers all keys. */
   readonly prefixes: readonly string[];
+  /** The prefixes that may be written, a subset of `prefixes`. If absent, `mode` applies to all of `prefixes`. */
+  readonly writable?: readonly string[];
+  /** The application's id of the user who holds the token. */
+  readonly user?: string;
+  /** When the token was issued, as wall-clock time. Every version 2 token has it. */
+  readonly issuedMs?: number;
+  /** The size quota of the token's holder. */
+  readonly quotaBytes?: number;
 }
 
 /** The same as the limit on a leaf's interests. Each prefix is checked for every record. */
@@ -48,8 +65,6 @@ export const TOKEN_PREFIXES_MAX = 100;
 /** The size limit of the encoded claims. It bounds unauthenticated input and keeps a token short enough to paste. */
 export const CLAIMS_BYTES_MAX = 4096;
 
-const VERSION = 1;
-const ID_BYTES = 8;
 const SECRET_BYTES = 32;
 const PREFIX = 'ht1_';
 const TEXT_CHARS_MAX = PREFIX.length + Math.ceil(((CLAIMS_BYTES_MAX + SECRET_BYTES) * 4) / 3);
@@ -104,7 +119,7 @@ export function parseToken(text: string): Token {
   if (bytes === undefined) throw invalidToken('it is truncated or has extra text');
   const at = Math.max(0, bytes.length - SECRET_BYTES);
   const claimBytes = bytes.slice(0, at);
-  return new Token(decodeClaims(claimBytes), claimBytes, bytes.slice(at));
+  return new Token(parseClaims(claimBytes), claimBytes, bytes.slice(at));
 }
 
 /** Derives the handshake's pre-shared key from a token's secret. */
@@ -115,68 +130,92 @@ export const pskOf = (primitives: Primitives, secret: Uint8Array): Uint8Array =>
  * Returns the claims of a new token and their encoding. `expiresMs` is rounded up to a whole second. Throws
  * `InvalidToken` for invalid claims.
  */
-export function newClaims({ id, mode, expiresMs, prefixes: wanted }: TokenClaims): [TokenClaims, Uint8Array] {
-  const prefixes = [...new Set(wanted)].toSorted();
+export function newClaims(wanted: TokenClaims): [TokenClaims, Uint8Array] {
+  const { id, mode, expiresMs } = wanted;
+  const prefixes = [...new Set(wanted.prefixes)].toSorted();
   const expiresS = expiresMs === null ? 0 : Math.ceil(expiresMs / 1000);
+  const isNew = wanted.writable !== undefined || wanted.issuedMs !== undefined || wanted.quotaBytes !== undefined;
+  // Version 1 cannot hold these claims, and would grant more without them.
+  if (isNew && wanted.user === undefined) throw invalidToken('these claims need a user');
+  const idDigits = wanted.user === undefined ? 16 : 24;
   const wrong =
-    wrongWith({ id, mode, expiresS, prefixes }) ??
+    (id.length === idDigits && /^[0-9a-f]+$/.test(id) ? undefined : `the id must be ${idDigits} hexadecimal digits`) ??
+    wrongWith({ mode, expiresS, prefixes }) ??
     (expiresMs !== null && expiresS === 0 ? 'the expiry is out of range' : undefined);
   if (wrong !== undefined) throw invalidToken(wrong);
-  const claims: TokenClaims = { id, mode, expiresMs: expiresMs === null ? null : expiresS * 1000, prefixes };
-  const bytes = encodeClaims(claims);
+  const bytes = encodeClaims({ ...wanted, expiresMs: expiresS * 1000, prefixes });
   if (bytes.length > CLAIMS_BYTES_MAX) {
     throw invalidToken(`the prefixes are too long (${bytes.length} bytes of claims, limit ${CLAIMS_BYTES_MAX})`);
   }
-  return [claims, bytes];
+  return [decodeClaims(bytes), bytes];
 }
 
 /** Throws `InvalidToken` for anything that `encodeClaims` would not produce. */
 export function decodeClaims(bytes: Uint8Array): TokenClaims {
-  let claims: TokenClaims;
-  try {
-    claims = readClaims(new Reader(bytes));
-  } catch (error) {
-    throw error instanceof HearsayError && error.code === 'InvalidToken'
-      ? error
-      : invalidToken('its claims are corrupt');
-  }
+  const claims = parseClaims(bytes);
   // Require the canonical encoding, so that a revoked token cannot be reused in another encoding.
   if (!isSame(encodeClaims(claims), bytes)) throw invalidToken('its claims are corrupt');
   return claims;
 }
 
+/** Does not check that the encoding is canonical. Members do that, so a web page needs no encoder. */
+function parseClaims(bytes: Uint8Array): TokenClaims {
+  const reader = new Reader(bytes);
+  try {
+    const claims = readClaims(reader);
+    if (reader.done) return claims;
+  } catch (error) {
+    if (error instanceof HearsayError && error.code === 'InvalidToken') throw error;
+  }
+  throw invalidToken('its claims are corrupt');
+}
+
 function readClaims(reader: Reader): TokenClaims {
   const version = reader.byte();
-  if (version !== VERSION) throw invalidToken(`it has version ${version}, but this node supports ${VERSION}`);
-  const id = hex(reader.bytes(ID_BYTES));
+  if (version !== 1 && version !== 2) throw invalidToken(`it has version ${version}, but this node supports 1 and 2`);
+  const id = hex(reader.bytes(version === 1 ? 8 : 12));
   const mode = TOKEN_MODES[reader.byte()] ?? 'none';
   const expiresS = reader.varint();
   const prefixes = Array.from({ length: reader.byte() }, () => decodeUtf8(reader.blob()));
-  if (mode === 'none' || wrongWith({ id, mode, expiresS, prefixes }) !== undefined)
+  if (mode === 'none' || wrongWith({ mode, expiresS, prefixes }) !== undefined)
     throw invalidToken('its claims are invalid');
-  return { id, mode, expiresMs: expiresS === 0 ? null : expiresS * 1000, prefixes };
+  const claims = { id, mode, expiresMs: expiresS === 0 ? null : expiresS * 1000, prefixes };
+  if (version === 1) return claims;
+  const writable = prefixes.filter(() => reader.byte() === 1);
+  const user = decodeUtf8(reader.blob());
+  const issuedMs = reader.varint();
+  const quotaBytes = reader.varint() - 1;
+  if (reader.byte() !== 0) throw invalidToken('it names spaces, which need a later version');
+  if (expiresS === 0 || mode !== (writable.length > 0 ? 'write' : 'read')) throw invalidToken('its claims are invalid');
+  return { ...claims, writable, user, issuedMs, ...(quotaBytes >= 0 && { quotaBytes }) };
 }
 
-function encodeClaims({ id, mode, expiresMs, prefixes }: TokenClaims): Uint8Array {
+function encodeClaims(claims: TokenClaims): Uint8Array {
+  const { id, mode, expiresMs, prefixes, writable = [], user, issuedMs = 0, quotaBytes = -1 } = claims;
   const writer = new Writer();
-  writer.byte(VERSION);
+  writer.byte(user === undefined ? 1 : 2);
   writer.bytes(unhex(id));
   writer.byte(TOKEN_MODES.indexOf(mode));
   writer.varint((expiresMs ?? 0) / 1000);
   writer.byte(prefixes.length);
   for (const prefix of prefixes) writer.blob(encoder.encode(prefix));
+  if (user !== undefined) {
+    for (const prefix of prefixes) writer.byte(writable.includes(prefix) ? 1 : 0);
+    writer.blob(encoder.encode(user));
+    writer.varint(issuedMs);
+    writer.varint(quotaBytes + 1);
+    writer.byte(0);
+  }
   return writer.finish();
 }
 
 interface Raw {
-  readonly id: string;
   readonly mode: TokenMode;
   readonly expiresS: number;
   readonly prefixes: readonly string[];
 }
 
-function wrongWith({ id, mode, expiresS, prefixes }: Raw): string | undefined {
-  if (!/^[0-9a-f]{16}$/.test(id)) return 'the id must be 16 hexadecimal digits';
+function wrongWith({ mode, expiresS, prefixes }: Raw): string | undefined {
   if (!TOKEN_MODES.includes(mode)) return `the mode must be one of ${TOKEN_MODES.join(', ')}`;
   if (!Number.isInteger(expiresS) || expiresS < 0 || expiresS > EXPIRY_S_MAX) return 'the expiry is out of range';
   if (prefixes.length === 0 || prefixes.length > TOKEN_PREFIXES_MAX) return `it needs 1–${TOKEN_PREFIXES_MAX} prefixes`;

@@ -18,6 +18,7 @@ const NO_KEY = 'The cluster key is for members. Use a token.';
 export const backupSince = impossible('backupSince', NO_FILES);
 export const compact = impossible('compact', NO_FILES);
 export const generateKey = impossible('generateKey', NO_KEY);
+export const issueToken = impossible('issueToken', NO_KEY);
 export const loadKey = impossible('loadKey', NO_KEY);
 export const nearby = impossible('nearby', 'Pages cannot scan the network.');
 export const openReadOnly = impossible('openReadOnly', NO_FILES);

@@ -227,6 +227,14 @@ export class PageStore extends Handles<Write> implements Shown {
     throw notInBrowser('a new token', 'Create it on a member, which has the cluster key.');
   }
 
+  issueToken(): Promise<string> {
+    return this.createToken();
+  }
+
+  async revokeUser(): Promise<void> {
+    throw notInBrowser('revokeUser()', 'It applies only to members.');
+  }
+
   async createInvitation(): Promise<never> {
     throw notInBrowser('an invitation', 'Run hearsay invite --app on the serving node.');
   }

@@ -28,6 +28,7 @@ import type {
   ExportedItem,
   ImportResult,
   ListedKey,
+  IssuedToken,
   ListedToken,
   MadeToken,
   Member,
@@ -132,6 +133,19 @@ export interface TokenOptions {
   readonly prefixes?: readonly string[] | undefined;
   /** Wall-clock time at which the token expires. The default, null, means never. */
   readonly expiresMs?: number | null | undefined;
+}
+
+export interface IssueOptions {
+  /** The application's id of the user: 1–255 bytes of UTF-8, without control characters. */
+  readonly user: string;
+  /** Key prefixes that the user may read. `read` and `write` together need 1–100 prefixes. */
+  readonly read?: readonly string[] | undefined;
+  /** Key prefixes that the user may read and write. */
+  readonly write?: readonly string[] | undefined;
+  /** The life of the token, at most 30 days. Default: one hour. */
+  readonly ttlMs?: number | undefined;
+  /** The size quota. Default: none. */
+  readonly quotaBytes?: number | undefined;
 }
 
 /** Selects one page of a report. */
@@ -367,6 +381,19 @@ export class Client extends Keys {
 
   revokeToken(id: string, { signal }: CallOptions = {}): Promise<{ readonly id: string; readonly isRevoked: boolean }> {
     return this.#ask('DELETE', `/v1/tokens/${encoded(id)}`, { signal });
+  }
+
+  /** Issues a token to a user. The node stores nothing, and `tokens` does not list it. */
+  issueToken(options: IssueOptions, { signal }: CallOptions = {}): Promise<IssuedToken> {
+    return this.#ask('POST', '/v1/user-tokens', { body: options, signal });
+  }
+
+  /** Revokes all tokens that were issued to the user so far. It takes two seconds. Tokens issued afterwards work. */
+  revokeUser(
+    user: string,
+    { signal }: CallOptions = {},
+  ): Promise<{ readonly user: string; readonly isRevoked: boolean }> {
+    return this.#ask('POST', '/v1/user-tokens/revoke', { body: { user }, signal });
   }
 
   // ---------------------------------------------------------------- raw requests

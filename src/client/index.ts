@@ -40,6 +40,7 @@ export type { Storable } from '../../crdts/value.ts';
 export {
   Client,
   type ClientOptions,
+  type IssueOptions,
   type ListOptions,
   type RemoteSession,
   type ReportPage,

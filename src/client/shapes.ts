@@ -221,3 +221,11 @@ export interface MadeToken {
   readonly prefixes: readonly string[];
   readonly expiresMs: number | null;
 }
+
+export interface IssuedToken {
+  /** The secret. It cannot be retrieved again. */
+  readonly token: string;
+  readonly id: string;
+  readonly user: string;
+  readonly expiresMs: number;
+}

@@ -1,6 +1,6 @@
 /**
  * Authorisation for leaves: what a member sends to a leaf, what it accepts from one, and which of a leaf's claims it
- * believes. A *grant* is what the leaf's token allows: an access mode and a list of key prefixes.
+ * believes. A *grant* is what the leaf's token allows: the key prefixes that it may read, and those that it may write.
  *
  * A leaf has a token but not the cluster key, and is not trusted. Unchecked, its input could do wide harm:
  *
@@ -13,7 +13,7 @@
  *
  * A member therefore accepts only the following from a leaf:
  *
- * - Records under the token's prefixes, if the token allows writing.
+ * - Records under the prefixes that the token may write.
  * - The leaf's own node record, which must declare it a leaf and list no other node's actor.
  * - The records of the leaf's own operation ids (which make retries idempotent), if it may write. A leaf never receives
  *   the operation records of other nodes. Their absence on the leaf is therefore not taken as a delete, and a leaf's
@@ -38,23 +38,33 @@
 import type { Role } from '../protocol/terms.ts';
 import { Clock, type DotSet } from '../../crdts/clock.ts';
 import type { Actor } from '../../crdts/dot.ts';
+import type { Engine } from '../../crdts/engine.ts';
 import { HearsayError } from '../../crdts/error.ts';
 import { keysPrefix, type Path, SYSTEM } from '../../crdts/path.ts';
 import type { Entry, SentRecord } from '../../crdts/record.ts';
 import { holdsAll, type Prefixes } from './prefixes.ts';
 import { type Identity } from './identity.ts';
 import { NODES, pathOfNode, readRecord, REMOVALS } from './node-record.ts';
+import { isRevoked } from './revocations.ts';
 
 /** The claims of a token. */
 export interface Grant {
-  /** 16 hexadecimal digits. Used to revoke the token. */
+  /** 16 hexadecimal digits, or 24 for a user token. Used to revoke the token. */
   readonly id: string;
   /** For sync, `admin` is the same as `write`. Its extra rights apply only to the HTTP API. */
   readonly mode: 'read' | 'write' | 'admin';
-  /** Key prefixes. The empty prefix covers all keys. */
+  /** The key prefixes that may be read. The empty prefix covers all keys. */
   readonly prefixes: readonly string[];
   /** The expiry as wall-clock time, or null if the token never expires. */
   readonly expiresMs: number | null;
+  /** The prefixes that may be written, a subset of `prefixes`. If absent, `mode` applies to all of `prefixes`. */
+  readonly writable?: readonly string[];
+  /** The application's id of the user who holds the token. */
+  readonly user?: string;
+  /** When the token was issued, as wall-clock time. Every version 2 token has it. */
+  readonly issuedMs?: number;
+  /** The size quota of the token's holder. */
+  readonly quotaBytes?: number;
 }
 
 /** A peer's identity, authenticated before its hello. */
@@ -75,9 +85,13 @@ const isWhoIsWho = (path: Path): boolean => path.startsWith(NODES) || path.start
 export const isForLeaves = (path: Path): boolean => isWhoIsWho(path) || path.startsWith(OPERATIONS);
 
 /** True if the grant allows writing at a user path. */
-export function permits({ mode, prefixes }: Grant, path: Path): boolean {
-  return mode !== 'read' && isUnder(prefixes.map(keysPrefix), path);
+export function permits(grant: Grant, path: Path): boolean {
+  return isUnder(writableOf(grant).map(keysPrefix), path);
 }
+
+/** Returns the key prefixes that the grant allows writing. */
+export const writableOf = ({ mode, prefixes, writable = prefixes }: Grant): readonly string[] =>
+  mode === 'read' ? [] : writable;
 
 /** Returns the key prefixes that the grant covers, or null for all keys. */
 export const prefixesOf = (grant: Grant | undefined): Prefixes =>
@@ -101,14 +115,19 @@ export class LeafRights {
   readonly #identity: Identity;
   /** The granted prefixes as paths, or null for all keys. */
   readonly #prefixes: readonly Path[] | null;
-  readonly #mayWrite: boolean;
+  /** The writable prefixes as paths. */
+  readonly #writable: readonly Path[];
 
   constructor(node: string, grant: Grant | null, identity: Identity) {
     this.grant = grant;
     this.#node = node;
     this.#identity = identity;
     this.#prefixes = prefixesOf(grant ?? undefined)?.map(keysPrefix) ?? null;
-    this.#mayWrite = grant === null || grant.mode !== 'read';
+    this.#writable = grant === null ? [''] : writableOf(grant).map(keysPrefix);
+  }
+
+  isRevoked(engine: Engine): boolean {
+    return this.grant !== null && isRevoked(engine, this.grant);
   }
 
   /** Switches to the node id of a reusable writer id that the leaf was given. */
@@ -135,12 +154,12 @@ export class LeafRights {
   /** Whether the leaf's claims about which dots are alive at `path` are trusted. */
   maySpeakOf(path: Path): boolean {
     if (path.startsWith(SYSTEM)) return path === pathOfNode(this.#node);
-    return this.#mayWrite && this.mayRead(path);
+    return isUnder(this.#writable, path);
   }
 
   /** False for operation records from a read-only leaf, which has no operations and could otherwise fill every disk. */
   mayKeep(path: Path): boolean {
-    return this.#mayWrite || !path.startsWith(OPERATIONS);
+    return this.#writable.length > 0 || !path.startsWith(OPERATIONS);
   }
 
   /** Throws `NotPermitted`. */

@@ -7,7 +7,8 @@
  * spreads like any other write, so a partitioned member accepts the token until the revocation reaches it.
  *
  * Creating a token also removes the records of tokens that expired long ago, including their revocations. This is safe,
- * because an expired token is refused in any case.
+ * because an expired token is refused in any case. User tokens are not listed, and their revocations expire
+ * (revocations.ts).
  */
 import type { Edit, Engine } from '../../crdts/engine.ts';
 import { HearsayError } from '../../crdts/error.ts';
@@ -15,8 +16,9 @@ import { endOfPrefix, type Path, SYSTEM } from '../../crdts/path.ts';
 import type { Row } from '../../crdts/record.ts';
 import { decodeValue, removeRecord, setRegister } from '../../crdts/types/register.ts';
 import type { Grant } from './grants.ts';
+import { REVOCATION_MS, REVOKED } from './revocations.ts';
 
-export const REVOKED: Path = `${SYSTEM}t`;
+export { REVOKED };
 export const MADE: Path = `${SYSTEM}T`;
 
 /** The maximum number of listed tokens. Each is a record of at least a hundred bytes on every member. */
@@ -49,7 +51,9 @@ export class Tokens {
   /** Throws `InvalidToken` for a malformed id. Unlisted tokens can be revoked too. Idempotent. */
   revoke(id: string, apply: (edit: Edit) => void, wallMs: number): void {
     checkId(id);
-    if (!this.isRevoked(id)) apply(setRegister(REVOKED + id, [Math.floor(wallMs)], 0));
+    const atMs = Math.floor(wallMs);
+    // Only user tokens have long ids. Any other token may be valid for ever.
+    if (!this.isRevoked(id)) apply(setRegister(REVOKED + id, [atMs], id.length > 16 ? atMs + REVOCATION_MS : 0));
   }
 
   /** Adds a newly created token to the list. Throws `InvalidToken`, `TooManyTokens`. */
@@ -86,8 +90,8 @@ export class Tokens {
 const isLive = ({ entries }: Row): boolean => entries.some(({ kind }) => kind === 'live');
 
 function checkId(id: string): void {
-  if (/^[0-9a-f]{16}$/.test(id)) return;
-  throw new HearsayError('InvalidToken', 'A token id is 16 hexadecimal digits. See the token list.', { id });
+  if (/^([0-9a-f]{8}){2,3}$/.test(id)) return;
+  throw new HearsayError('InvalidToken', 'A token id is 16 or 24 hexadecimal digits. See the token list.', { id });
 }
 
 /** Returns null if the record is malformed, which is possible because it came from a peer. */

@@ -34,7 +34,7 @@ export type { ApiStore, Logger } from './api-store.ts';
 export { type Reply, responseOf } from './reply.ts';
 export type { ServerEvent } from './route.ts';
 
-export interface ApiOptions extends Partial<Pick<Context, 'leave' | 'metrics' | 'invitations'>> {
+export interface ApiOptions extends Partial<Pick<Context, 'leave' | 'metrics' | 'invitations' | 'userTokens'>> {
   readonly logger?: Logger | undefined;
   /** Verifies tokens. By default, all tokens are rejected. */
   readonly authority?: Authority | undefined;
@@ -104,6 +104,7 @@ export function createApi(store: ApiStore, options: ApiOptions = {}): Api {
     leave: options.leave,
     metrics: options.metrics,
     invitations: options.invitations,
+    userTokens: options.userTokens,
   });
   const { slots } = pipeline;
   const bodies = new BodyReader();

@@ -13,8 +13,9 @@
  */
 import type { IncomingMessage } from 'node:http';
 import { HearsayError } from '../../crdts/error.ts';
-import { refusalOf, verifyToken } from '../auth/issuer.ts';
+import { refusalOf, type TokenCheck, verifyToken } from '../auth/issuer.ts';
 import type { ClusterKey } from '../auth/key.ts';
+import { writableOf } from '../cluster/grants.ts';
 import { isForeignPage, isOnThisMachine, isOwnHost, originOf } from './browsers.ts';
 import type { Query } from './request.ts';
 import { type Caller, type Needs, NEEDS, type Route } from './route.ts';
@@ -22,7 +23,7 @@ import { type Caller, type Needs, NEEDS, type Route } from './route.ts';
 /** Verifies this cluster's tokens and knows which ones are revoked. */
 export interface Authority {
   readonly key: ClusterKey;
-  readonly isRevoked: (id: string) => boolean;
+  readonly isRevoked: TokenCheck['isRevoked'];
 }
 
 export interface Admission {
@@ -78,8 +79,8 @@ function callerWith(text: string, authority: Authority | null): Caller {
     throw refused('This node has no cluster key to verify it with. Connect from the same machine, without a token.');
   const { key, isRevoked } = authority;
   try {
-    const { id, mode, prefixes, expiresMs } = verifyToken(text, key, { isRevoked, nowMs: Date.now() });
-    return { mode, prefixes: prefixes.includes('') ? null : prefixes, token: { id, expiresMs } };
+    const token = verifyToken(text, key, { isRevoked, nowMs: Date.now() });
+    return { mode: token.mode, prefixes: token.prefixes.includes('') ? null : token.prefixes, token };
   } catch (error) {
     if (error instanceof HearsayError && error.code === 'InvalidToken') throw refused(error.message);
     throw error;
@@ -109,14 +110,16 @@ export function checkMode({ mode }: Caller, { needs }: Route): void {
 }
 
 /**
- * Throws `NotPermitted` if the route's key or prefix is outside the caller's prefixes. Routes that take neither are not
- * restricted.
+ * Throws `NotPermitted` if the route's key or prefix is outside the prefixes that the caller may read or, for a route
+ * that writes, outside those that it may write. Routes that take neither are not restricted.
  */
-export function checkPrefix({ prefixes }: Caller, { path, query: known }: Route, part: string, query: Query): void {
+export function checkPrefix(caller: Caller, { path, needs, query: known }: Route, part: string, query: Query): void {
+  const isWrite = needs === 'write';
+  const prefixes = isWrite && caller.token !== null ? writableOf(caller.token) : caller.prefixes;
   if (prefixes === null) return;
   const isOfPrefix = known?.['prefix'] !== undefined;
   const key = path.endsWith('/{key}') ? part : isOfPrefix ? (query.text('prefix') ?? '') : undefined;
   if (key === undefined || prefixes.some((prefix) => key.startsWith(prefix))) return;
-  const text = `The token only covers keys that begin with ${prefixes.map((prefix) => JSON.stringify(prefix)).join(', ')}. Use such a ${isOfPrefix ? 'prefix' : 'key'}.`;
+  const text = `The token ${isWrite && caller.token?.user !== undefined ? 'may write only' : 'only covers'} keys that begin with ${prefixes.map((prefix) => JSON.stringify(prefix)).join(', ')}. Use such a ${isOfPrefix ? 'prefix' : 'key'}.`;
   throw new HearsayError('NotPermitted', text, { prefixes });
 }

@@ -161,8 +161,13 @@ function levelOf(query: Query, name: 'w' | 'r'): Level | undefined {
   return text !== undefined && /^\d/.test(text) ? Number(text) : text;
 }
 
-/** Scopes the idempotency key to the token, so that one client's key cannot suppress another client's write. */
+/**
+ * Scopes the idempotency key to the token, so that one client's key cannot suppress another client's write. A user
+ * token's scope is its user, so that a retry with a renewed token is recognised.
+ */
 function operationOf({ token }: Caller, name: string | undefined): string | undefined {
   if (name === undefined || token === null) return name;
-  return `${token.id} ${createHash('sha256').update(name).digest('base64url')}`;
+  // A user id has no control characters, so the line break is unambiguous.
+  const [scope, text] = token.user === undefined ? [token.id, name] : ['user', `${token.user}\n${name}`];
+  return `${scope} ${createHash('sha256').update(text).digest('base64url')}`;
 }

@@ -18,7 +18,7 @@ const PATH_PARAMETERS: Parameters = {
     description: 'A key. A leading ~ is dropped, so `~.` is the key `.` and `~` is the empty key.',
   },
   node: { schema: TEXT, description: 'A node id: 32 hexadecimal digits.' },
-  id: { schema: TEXT, description: 'A token id: 16 hexadecimal digits.' },
+  id: { schema: TEXT, description: 'A token id: 16 hexadecimal digits, or 24 for a user token.' },
 };
 
 /** Error codes that any request can return. */
@@ -90,7 +90,7 @@ export function documentOf(routes: readonly Route[]): object {
         bearer: {
           type: 'http',
           scheme: 'bearer',
-          description: 'A token from `hearsay token create`. Programs on the same machine as the node need no token.',
+          description: 'A token from `hearsay token create` or `issue`. Programs on the machine of the node need none.',
         },
       },
     },

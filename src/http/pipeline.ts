@@ -56,7 +56,7 @@ export interface Visit {
   slot?: Slot;
 }
 
-export interface PipelineParts extends Pick<Context, 'leave' | 'metrics' | 'invitations'> {
+export interface PipelineParts extends Pick<Context, 'leave' | 'metrics' | 'invitations' | 'userTokens'> {
   readonly store: ApiStore;
   readonly admission: Admission;
   readonly spans: Spans | null;
@@ -72,8 +72,8 @@ export class Pipeline {
 
   constructor(parts: PipelineParts) {
     this.#parts = parts;
-    const { leave, metrics, invitations } = parts;
-    this.#context = { leave, metrics, invitations, isClosing: () => this.#isClosing };
+    const { leave, metrics, invitations, userTokens } = parts;
+    this.#context = { leave, metrics, invitations, userTokens, isClosing: () => this.#isClosing };
   }
 
   get isClosing(): boolean {

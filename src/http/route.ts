@@ -4,7 +4,8 @@
  * routes/ and add it to routes.ts.
  */
 import type { Invitations } from '../auth/invitation.ts';
-import type { TokenMode } from '../auth/token.ts';
+import type { IssueOptions } from '../auth/issuer.ts';
+import type { Token, TokenClaims, TokenMode } from '../auth/token.ts';
 import type { ApiStore } from './api-store.ts';
 import type { Json } from './json.ts';
 import type { Parameters, Query } from './request.ts';
@@ -12,10 +13,10 @@ import type { Schema } from './schema.ts';
 
 export interface Caller {
   readonly mode: TokenMode;
-  /** The key prefixes that the caller may access. Null means all keys. */
+  /** The key prefixes that the caller may read. Null means all keys. */
   readonly prefixes: readonly string[] | null;
   /** Null if the request had no token. */
-  readonly token: { readonly id: string; readonly expiresMs: number | null } | null;
+  readonly token: TokenClaims | null;
 }
 
 /** Permission levels. Each includes the earlier ones. `nobody` marks a public route that is always available. */
@@ -94,8 +95,15 @@ export interface Context {
   readonly metrics: (() => Promise<string>) | undefined;
   /** Invitations to the node's web app. Undefined if there is no app or no cluster key. */
   readonly invitations: Invitations | undefined;
+  /** Undefined if the store is not a running node. */
+  readonly userTokens: ApiUserTokens | undefined;
   /** Returns true if the node is closing and serves only public routes. */
   readonly isClosing: () => boolean;
+}
+
+export interface ApiUserTokens {
+  issue(options: IssueOptions): Token;
+  revoke(user: string): Promise<void>;
 }
 
 export type Leave = (options: {

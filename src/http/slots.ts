@@ -89,7 +89,12 @@ export class Slots {
   }
 }
 
-const nameOf = (kind: Kind, caller?: Caller): string => (caller?.token ? `${kind} ${caller.token.id}` : kind);
+/** A user can get any number of tokens, so they share one count. */
+function nameOf(kind: Kind, caller?: Caller): string {
+  if (!caller?.token) return kind;
+  const { id, user } = caller.token;
+  return user === undefined ? `${kind} ${id}` : `${kind} user ${user}`;
+}
 
 const overloaded = (what: string): HearsayError =>
   new HearsayError('Overloaded', `Too many concurrent ${what}. Try again shortly.`);

@@ -3,12 +3,14 @@
  * and handshake as a sync link, and never reach the replica.
  *
  * The member sends its node id first. It then checks each request against the leaf's token, including its expiry and
- * revocation, so a connection cannot outlive its rights.
+ * revocation, so a connection cannot outlive its rights. The connection of a user token is also closed when the token
+ * ends, so that the leaf reconnects with its renewed token.
  */
 import { HearsayError } from '../../crdts/error.ts';
-import { refusalOf } from '../auth/issuer.ts';
+import { refusalOf, type TokenCheck } from '../auth/issuer.ts';
 import type { ClusterKey } from '../auth/key.ts';
-import type { Grant } from '../cluster/grants.ts';
+import { type Grant, writableOf } from '../cluster/grants.ts';
+import { isRevoked } from '../cluster/revocations.ts';
 import {
   decodeFileMessage,
   encodeFileMessage,
@@ -30,11 +32,14 @@ import { provenOf } from './proven.ts';
 const CONNECTIONS_MAX = 256;
 /** A connection without a request for this long is closed. One chunk takes 32 s at 16 kbit/s. */
 const SILENCE_MS = 90_000;
+/** The interval between checks of the user token of an idle connection. */
+const TOKEN_CHECK_MS = 1_000;
 
 export class FileServer {
   readonly #node: Node;
   readonly #contents: FileContents;
   readonly #logger: Logger;
+  readonly #isRevoked: TokenCheck['isRevoked'];
   readonly #listener: SealListener | null;
   readonly #connections = new Set<Connection>();
   /** Includes closed connections whose requests are still running, because those hold memory too. */
@@ -44,12 +49,14 @@ export class FileServer {
     this.#node = node;
     this.#contents = contents;
     this.#logger = logger;
+    const { engine } = node.subject();
+    this.#isRevoked = (_, token) => isRevoked(engine, token);
     this.#listener =
       key &&
       new SealListener({
         key,
         self: () => ({ node: unhex(node.id), cluster: unhex(node.cluster ?? '') }),
-        isRevoked: (id) => node.isRevoked(id),
+        isRevoked: this.#isRevoked,
         nowMs: Date.now,
         opened: (connection) => this.#serve(connection),
         refused: (error) => logger.warn({ code: error.code, ...error.facts }, error.message),
@@ -71,6 +78,12 @@ export class FileServer {
     if (this.#busyCount >= CONNECTIONS_MAX) return connection.close('Refused', 'Too many file transfers.');
     const grant = provenOf(connection)?.grant;
     const silence = idle(setTimeout(() => connection.close('Silence', 'No file request arrived.'), SILENCE_MS));
+    const closeIfEnded = (): boolean => {
+      const refusal = grant?.user === undefined ? undefined : this.#refusalOf(grant);
+      if (refusal !== undefined) connection.close(refusal.code, refusal.message);
+      return refusal !== undefined;
+    };
+    const checks = grant?.user === undefined ? undefined : idle(setInterval(closeIfEnded, TOKEN_CHECK_MS));
     let requestCount = 0;
     const release = (): void => {
       if (requestCount === 0 && !this.#connections.has(connection)) this.#busyCount--;
@@ -79,10 +92,12 @@ export class FileServer {
     this.#connections.add(connection);
     connection.onClose = () => {
       clearTimeout(silence);
+      clearInterval(checks);
       this.#connections.delete(connection);
       release();
     };
     connection.onMessage = (message) => {
+      if (closeIfEnded()) return;
       silence.refresh();
       if (requestCount >= REQUESTS_MAX) return connection.close('TooManyRequests', 'Too many open file requests.');
       requestCount++;
@@ -118,11 +133,20 @@ export class FileServer {
     const request = requestIn(header);
     if (request === undefined) throw new HearsayError('InvalidRequest', 'Invalid or unknown file request.');
     if (grant === undefined) return request;
-    const refusal = refusalOf(grant, { isRevoked: (id) => this.#node.isRevoked(id), nowMs: Date.now() });
+    const refusal = this.#refusalOf(grant);
     if (refusal !== undefined) throw refusal;
     const isRead = request.type === 'hashes' || request.type === 'read' || request.type === 'current';
-    const isCovered = grant.prefixes.some((prefix) => request.key.startsWith(prefix));
-    if (isCovered && (isRead || grant.mode !== 'read')) return request;
+    if ((isRead ? grant.prefixes : writableOf(grant)).some((prefix) => request.key.startsWith(prefix))) return request;
     throw new HearsayError('NotPermitted', "This leaf's token is read-only or does not cover the key.");
+  }
+
+  #refusalOf(grant: Grant): HearsayError | undefined {
+    try {
+      return refusalOf(grant, { isRevoked: this.#isRevoked, nowMs: Date.now() });
+    } catch (error) {
+      // A revocation that cannot be read must refuse the request, not crash the node.
+      if (error instanceof HearsayError) return error;
+      throw error;
+    }
   }
 }

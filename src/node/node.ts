@@ -401,11 +401,6 @@ export class Node {
     this.#run(() => this.#replica.dialFailed(peer, now()));
   }
 
-  /** Whether this node knows that the token was revoked. */
-  isRevoked(id: string): boolean {
-    return this.#replica.isRevoked(id);
-  }
-
   /** The tokens that were created, oldest first. */
   tokens(): ListedToken[] {
     return this.#replica.tokens();

@@ -9,6 +9,7 @@
  * With a cluster key, every connection is encrypted. Without one, connections are unencrypted and the node listens only
  * on loopback (config.ts).
  */
+import { isRevoked } from '../cluster/revocations.ts';
 import { unhex } from '../protocol/terms.ts';
 import { networkInterfaces } from 'node:os';
 import type { Config } from './options.ts';
@@ -73,13 +74,14 @@ export class Peers implements Network {
       dialTimeoutMs: DIAL_TIMEOUT_MS[pace],
       lateDialMs: LATE_DIAL_MS,
     });
+    const { engine } = node.subject();
     this.#listener =
       key === null
         ? null
         : new SealListener({
             key,
             self: () => this.#self(),
-            isRevoked: (id) => node.isRevoked(id),
+            isRevoked: (_, token) => isRevoked(engine, token),
             nowMs: Date.now,
             opened: (connection) => this.#accepted(connection),
             refused: (error) => logger.warn({ code: error.code, ...error.facts }, error.message),

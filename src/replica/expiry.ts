@@ -12,6 +12,7 @@ import { type Path, SYSTEM } from '../../crdts/path.ts';
 import { isExpired } from '../../crdts/record.ts';
 import { removeRecord } from '../../crdts/types/register.ts';
 import { OPERATIONS } from '../cluster/grants.ts';
+import { REVOKED } from '../cluster/revocations.ts';
 import type { Core, Now } from '../sync/core.ts';
 import type { ExpiryTurns } from './expiry-turns.ts';
 
@@ -55,9 +56,10 @@ export class Expiry {
     return page.map(({ path }) => path);
   }
 
-  /** Whether this node removes the record. Operation records are the only system records that expire. */
+  /** Whether this node removes the record. Operation records and revocations are the system records that expire. */
   #isMine(path: Path): boolean {
-    return path.startsWith(OPERATIONS) || (this.#parts.turns !== null && !path.startsWith(SYSTEM));
+    if (path.startsWith(OPERATIONS)) return true;
+    return this.#parts.turns !== null && (!path.startsWith(SYSTEM) || path.startsWith(REVOKED));
   }
 
   /**

@@ -70,8 +70,7 @@ export class Leaves {
   }
 
   #isRevoked({ rights }: Link): boolean {
-    const grant = rights?.grant ?? null;
-    return grant !== null && this.tokens.isRevoked(grant.id);
+    return rights?.isRevoked(this.#parts.core.engine) === true;
   }
 
   /** A system record has changed. */

@@ -14,7 +14,7 @@
  *
  * Limitation: a dishonest leaf can keep writing under an id that it has handed back. Its dots then collide with those
  * of the next holder, and some replicas lose the next holder's writes. This can happen only between leaves with the
- * same token, or in a cluster without a key.
+ * same token or user, or in a cluster without a key.
  */
 import { hex, unhex } from '../protocol/terms.ts';
 import { fromByteString, toByteString } from '../../crdts/bytes.ts';
@@ -35,7 +35,10 @@ interface Left extends WriterId {
 
 /** Leaves of the same kind hold the same prefixes and have the same permissions. */
 function kindOf(link: Link): string {
-  const kind = kinds.get(link) ?? JSON.stringify([link.rights?.grant?.id, link.info?.interests]);
+  const grant = link.rights?.grant;
+  // A user gets a new token on each visit, so user tokens are compared by their user and rights.
+  const holder = grant?.user === undefined ? grant?.id : [grant.user, grant.prefixes, grant.writable];
+  const kind = kinds.get(link) ?? JSON.stringify([holder, link.info?.interests]);
   kinds.set(link, kind);
   return kind;
 }

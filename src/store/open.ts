@@ -11,6 +11,7 @@ import type { Storage } from '../storage/contract.ts';
 import { openLmdb } from '../storage/lmdb/lmdb.ts';
 import { memoryStorage } from '../storage/memory.ts';
 import { derive } from '../auth/key.ts';
+import { UserTokens } from '../node/user-tokens.ts';
 import { createToken } from '../auth/issuer.ts';
 import { checkOptions } from '../node/config.ts';
 import type { FileServer } from '../node/file-server.ts';
@@ -72,6 +73,7 @@ export async function open(options: OpenOptions): Promise<Store> {
       }
       return createToken(key, claims);
     },
+    userTokens: (node) => new UserTokens(node, key),
     exporter: (look) => prometheusExporter(() => observe(look, dir)),
     warn: ({ message, code }) => process.emitWarning(message, { type: 'HearsayWarning', code }),
   }).then(opened);

@@ -8,6 +8,7 @@ import type { HttpMeter } from '../telemetry/http-meter.ts';
 import type { Spans } from '../telemetry/spans.ts';
 import type { Snapshot, Storage } from '../storage/contract.ts';
 import type { Invitation } from '../auth/invitation.ts';
+import type { UserTokens } from '../node/user-tokens.ts';
 import type { Token, TokenClaims } from '../auth/token.ts';
 import type { Network, NetworkOptions } from '../node/network.ts';
 import type { Node } from '../node/node.ts';
@@ -77,6 +78,8 @@ export interface Platform {
    */
   readonly backup: (options: BackupOptions) => (snapshot: Snapshot) => AsyncGenerator<Uint8Array, void>;
   readonly createToken: (claims: Omit<TokenClaims, 'id'>) => Token;
+  /** Absent in a page, whose store refuses these calls itself. */
+  readonly userTokens?: (node: Node) => UserTokens;
   /** What a leaf remembers about members between runs, if anything. */
   readonly memory?: LeafMemory | undefined;
   /** Receives the host that the store's handles write to, and its node. */

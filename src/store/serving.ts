@@ -4,6 +4,7 @@
  * Invariant: requests are answered from the moment `serve` resolves until `close` is called.
  */
 import { fileURLToPath } from 'node:url';
+import { isRevoked } from '../cluster/revocations.ts';
 import { type Api, createApi } from '../http/api.ts';
 import { refusalOfUpgrade } from '../http/browsers.ts';
 import { readCertificate } from '../http/certificate.ts';
@@ -15,6 +16,7 @@ import { Invitations } from '../auth/invitation.ts';
 import { openFilesMax } from '../system/open-files.ts';
 import { attachSyncServer } from '../transport/ws.ts';
 import type { Config, ListenConfig } from '../node/options.ts';
+import { UserTokens } from '../node/user-tokens.ts';
 import type { Served, ServingParts } from './platform.ts';
 import type { Connection } from '../transport/contract.ts';
 
@@ -35,6 +37,7 @@ export async function serve(
 ): Promise<Served> {
   const { host, port, connectionsMax, tls, cors, serve: dir } = where;
   const { logger, key } = config;
+  const { engine } = node.subject();
   const meter = new HttpMeter();
   const invitations = dir === null || key === null ? undefined : new Invitations();
   const api: Api = createApi(store, {
@@ -44,7 +47,8 @@ export async function serve(
     metrics,
     cors,
     files: dir === null ? undefined : await filesIn(dir, key !== null),
-    authority: key === null ? undefined : { key, isRevoked: (id) => node.isRevoked(id) },
+    authority: key === null ? undefined : { key, isRevoked: (_, token) => isRevoked(engine, token) },
+    userTokens: new UserTokens(node, key),
     leave,
     invitations,
     isRemoved: () => node.isRemoved,

@@ -27,6 +27,7 @@ import type { ReplicaStatus } from '../replica/contract.ts';
 import { Replica } from '../replica/replica.ts';
 import type { Level } from '../quorum/levels.ts';
 import type { Prefixes } from '../cluster/prefixes.ts';
+import type { IssueOptions } from '../auth/issuer.ts';
 import type { ListedToken } from '../cluster/tokens.ts';
 import type { Invitation } from '../auth/invitation.ts';
 import { checkScope, type Scope } from '../node/scope.ts';
@@ -591,6 +592,25 @@ export class Store extends Handles<Write> {
     this.#node.change((replica, at) => replica.noteToken({ ...token.claims, name, createdMs: at.wallMs }, at));
     await this.#node.flush();
     return token.text();
+  }
+
+  /**
+   * Issues a token to a user. Nothing is stored, and `tokens()` does not list it. Throws `KeyMissing`, `InvalidToken`,
+   * `StorageClosed`.
+   */
+  async issueToken(options: IssueOptions): Promise<string> {
+    this.#refuseWhenOver();
+    return this.#platform.userTokens!(this.#node).issue(options).text();
+  }
+
+  /**
+   * Revokes all tokens that were issued to the user so far. This node refuses them immediately; other members do so
+   * once the revocation reaches them. Resolves after two seconds, and tokens issued from then on work. Throws
+   * `KeyMissing`, `InvalidToken`, `StorageClosed`.
+   */
+  async revokeUser(user: string): Promise<void> {
+    this.#refuseWhenOver();
+    await this.#platform.userTokens!(this.#node).revoke(user);
   }
 
   /**

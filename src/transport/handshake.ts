@@ -118,7 +118,7 @@ export const TEXTS: Readonly<Record<HandshakeCode, string>> = {
   VersionMismatch: 'no common handshake version. Upgrade the older node',
   TokenExpired: 'the token has expired. Get a new one',
   TokenRevoked: 'the token was revoked. Get a new one',
-  InvalidToken: 'the token is from a later version. Upgrade this node',
+  InvalidToken: 'the token is too new for the member. Upgrade the member',
   HandshakeTimeout: 'the handshake timed out',
   Malformed: 'it sent an invalid handshake message',
   Refused: 'too many handshakes are in progress',

@@ -13,7 +13,7 @@
  */
 import { concat } from '../../crdts/bytes.ts';
 import { HearsayError } from '../../crdts/error.ts';
-import { pskOfClaims, refusalOf } from '../auth/issuer.ts';
+import { pskOfClaims, refusalOf, type TokenCheck } from '../auth/issuer.ts';
 import type { ClusterKey } from '../auth/key.ts';
 import { nodePrimitives } from '../auth/node-primitives.ts';
 import { CLAIMS_BYTES_MAX, decodeClaims } from '../auth/token.ts';
@@ -54,7 +54,7 @@ const HALF_OPEN_MAX = 4_096;
 export interface SealListenerOptions {
   readonly key: ClusterKey;
   readonly self: () => SealSelf;
-  readonly isRevoked: (tokenId: string) => boolean;
+  readonly isRevoked: TokenCheck['isRevoked'];
   /** Returns the wall-clock time, for token expiry. */
   readonly nowMs: () => number;
   /** Must set the connection's callbacks immediately. */

@@ -157,7 +157,8 @@ describe('a token', () => {
 
   test('has a quarter of what can be under way, and those on this machine all of it', () => {
     const slots = new Slots();
-    const of = (id: string) => ({ mode: 'read', prefixes: null, token: { id, expiresMs: null } }) as const;
+    const of = (id: string) =>
+      ({ mode: 'read', prefixes: null, token: { id, mode: 'read', prefixes: [''], expiresMs: null } }) as const;
     const first = Array.from({ length: 256 }, () => slots.take('request', of('a')));
     const overloaded = expect.objectContaining({ code: 'Overloaded' });
     expect(() => slots.take('request', of('a'))).toThrow(overloaded);
@@ -173,6 +174,19 @@ describe('a token', () => {
     }
     for (let i = 0; i < 256; i++) slots.take('request', of('a'));
     expect(() => slots.take('request', owner)).toThrow(overloaded);
+  });
+
+  test('shares that quarter with the other tokens of its user', () => {
+    const slots = new Slots();
+    const take = (id: string, user: string) =>
+      slots.take('request', {
+        mode: 'read',
+        prefixes: null,
+        token: { id, user, mode: 'read', prefixes: [''], expiresMs: 1 },
+      });
+    for (let i = 0; i < 256; i++) take(`${i}`, 'ann');
+    expect(() => take('new', 'ann')).toThrow(expect.objectContaining({ code: 'Overloaded' }));
+    expect(() => take('new', 'bob')).not.toThrow();
   });
 });
 

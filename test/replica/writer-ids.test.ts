@@ -68,6 +68,21 @@ describe('a leaf whose store ends with it', () => {
     expect(next.data.counter('visits').get()).toBe(5);
   });
 
+  it('takes the writer id of an earlier token of its user, if the rights are the same', () => {
+    const { come, go } = cluster();
+    const visit = (id: string, claims: Partial<Grant> = {}): WireNode => {
+      const leaf = come({}, { ...TOKEN, id: id.repeat(24), user: 'ann', writable: [''], ...claims });
+      leaf.data.counter('visits').add(1);
+      return leaf;
+    };
+    const first = visit('1');
+    const actor = actorOf(first);
+    go(first);
+    expect(actorOf(visit('2', { user: 'bob' }))).not.toBe(actor);
+    expect(actorOf(visit('3', { prefixes: ['', 'v'], writable: ['v'] }))).not.toBe(actor);
+    expect(actorOf(visit('4'))).toBe(actor);
+  });
+
   it('has a seat for itself while it is there, and hands on one that it has not used', () => {
     const { member, come, go } = cluster();
     const first = come();

@@ -526,6 +526,19 @@ function filesFixture(made: Made): FilesFixture {
     createToken(KEY, { mode: 'write', prefixes: [...GRANT.prefixes], expiresMs: null }, GRANT.id),
     createToken(KEY, { mode: 'read', prefixes: [''], expiresMs: Date.UTC(2100, 0) }, '0123456789abcdef'),
     createToken(KEY, { mode: 'admin', prefixes: [''], expiresMs: null }, 'fedcba9876543210'),
+    createToken(
+      KEY,
+      {
+        mode: 'write',
+        prefixes: ['team:7/', 'user:ann/'],
+        writable: ['user:ann/'],
+        expiresMs: Date.UTC(2025, 11, 20),
+        user: 'ann',
+        issuedMs: Date.UTC(2025, 10, 30),
+        quotaBytes: 1_000_000,
+      },
+      '0123456789abcdef01234567',
+    ),
   ];
   const text = (bytes: Uint8Array): string => Buffer.from(bytes).toString('base64url');
   const clocks = [new Clock(), clockFrom([ADA, 1, 4], [BEA, 300, 302], [BEA, 310, 310])];

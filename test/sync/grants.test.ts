@@ -2,7 +2,7 @@
 import { nodeRecordsOf } from '../support/node-records.ts';
 import { type LinkId, unhex } from '../../src/protocol/terms.ts';
 import { describe, expect, it } from 'vitest';
-import { toByteString, Writer } from '../../crdts/bytes.ts';
+import { fromByteString, toByteString, Writer } from '../../crdts/bytes.ts';
 import { Clock } from '../../crdts/clock.ts';
 import { type Actor, actorFrom, NUMBERS_END } from '../../crdts/dot.ts';
 import { keyPrefix, keysPrefix, SYSTEM, typed } from '../../crdts/path.ts';
@@ -11,6 +11,7 @@ import { addToCounter } from '../../crdts/types/counter.ts';
 import { encodeValue } from '../../crdts/types/register.ts';
 import type { Value } from '../../crdts/value.ts';
 import { type Grant, OPERATIONS, type Proven } from '../../src/cluster/grants.ts';
+import { cutoffOf, isRevoked, setCutoff } from '../../src/cluster/revocations.ts';
 import { decodeMessage, encodeMessage } from '../../src/protocol/codec.ts';
 import type { Begin, Hello, Message } from '../../src/protocol/messages.ts';
 import { Operations } from '../../src/quorum/operations.ts';
@@ -714,6 +715,71 @@ describe('a token', () => {
       { name: 'new', mode: 'write', prefixes: ['app/'] },
     ]);
     expect(member.replica.isRevoked('aa'.repeat(8))).toBe(false);
+  });
+});
+
+describe('a user token', () => {
+  const userGrant = (issuedMs: number, user = 'ann'): Grant => ({
+    ...grantOf('write', 'app/', 'own/'),
+    id: 'ab'.repeat(12),
+    writable: ['own/'],
+    user,
+    issuedMs,
+  });
+  const DAY_MS = 86_400_000;
+
+  it('[GRANT] is refused a record under a prefix that it may only read', () => {
+    const { world, member, last } = cluster();
+    const liar = new Liar(world, member, userGrant(0)).compare();
+    liar.send(ownRecord(), recordOf(registerPath('own/a'), live(OWN, 2, 'mine')));
+    expect([member.data.register('own/a').get(), last()]).toEqual(['mine', undefined]);
+    liar.send(recordOf(registerPath('app/x'), live(OWN, 3, 'changed')));
+    expect([member.data.register('app/x').get(), last()]).toEqual(['in', 'NotPermitted']);
+  });
+
+  it('[GRANT] shares presence only where it may write', () => {
+    const { world, member } = cluster();
+    const liar = new Liar(world, member, userGrant(0)).compare();
+    const passedOver = (key: string): number => {
+      const path = fromByteString(keyPrefix(key));
+      liar.say({ type: 'presence', path, author: EIGHT, number: 1, body: NONE }, false);
+      return member.count('presence: passed over');
+    };
+    expect([passedOver('own/a'), passedOver('app/x')]).toEqual([0, 1]);
+    expect(member.closed).toEqual([]);
+  });
+
+  it('[GRANT] ends on every member when its user is revoked, and the later of two concurrent cutoffs counts', () => {
+    const { world, member, other } = cluster();
+    const { wallMs } = world.now();
+    new Liar(world, member, userGrant(wallMs + 5)).compare();
+    other.replica.write([setCutoff('ann', wallMs + 5)], world.now());
+    member.replica.write([setCutoff('ann', wallMs)], world.now());
+    world.run(500);
+    expect(member.closed).toEqual(['TokenRevoked']);
+    for (const { replica } of [member, other]) expect(cutoffOf(replica.engine, 'ann')).toBe(wallMs + 5);
+    new Liar(world, member, userGrant(wallMs + 5));
+    expect(member.closed).toEqual(['TokenRevoked', 'TokenRevoked']);
+    new Liar(world, member, userGrant(wallMs + 6)).compare();
+    new Liar(world, other, userGrant(wallMs, 'an')).compare();
+    expect([member.closed.length, other.closed.length]).toEqual([2, 0]);
+  });
+
+  it('[GRANT] leaves no revocation behind after 31 days, unlike a version 1 token', () => {
+    const world = new World();
+    const { replica } = world.node('member', { cluster: CLUSTER });
+    const { wallMs } = world.now();
+    const tokens = [{ ...userGrant(wallMs), id: 'cd'.repeat(12) }, userGrant(wallMs, 'bob'), WRITE];
+    replica.write([setCutoff('ann', wallMs)], world.now());
+    for (const id of ['ab'.repeat(12), WRITE.id]) replica.revoke(id, world.now());
+    const revokedAfter = (days: number): boolean[] => {
+      world.beginMs += days * DAY_MS;
+      world.run(120_000);
+      return tokens.map((token) => isRevoked(replica.engine, token));
+    };
+    expect(revokedAfter(30.5)).toEqual([true, true, true]);
+    expect(revokedAfter(1)).toEqual([false, false, true]);
+    expect(replica.tokens()).toEqual([]);
   });
 });
 
