@@ -26,6 +26,8 @@ interface Earlier {
   /** The clock is valid only for paths with these prefixes. */
   readonly prefixes: readonly Path[];
   readonly clock: Clock;
+  /** Paths under them that have been emptied, to be fetched again. */
+  readonly except: Set<Path>;
 }
 
 export class EarlierClocks {
@@ -43,6 +45,8 @@ export class EarlierClocks {
     const reader = stored === undefined ? null : new Reader(stored);
     if (reader !== null) this.#all = read(reader);
     this.widenings = reader === null ? new Clock() : Clock.read(reader);
+    // Earlier versions end here.
+    while (reader?.done === false) this.#all[reader.varint()]?.except.add(reader.byteStringBlob());
   }
 
   get isEmpty(): boolean {
@@ -52,8 +56,8 @@ export class EarlierClocks {
   /** Returns the dots seen for `path` in addition to the clock, or null if there are none. Do not modify the result. */
   at(path: Path): Clock | null {
     let seen: Clock | null = null;
-    for (const { prefixes, clock } of this.#all) {
-      if (!prefixes.some((prefix) => path.startsWith(prefix))) continue;
+    for (const { prefixes, clock, except } of this.#all) {
+      if (except.has(path) || !prefixes.some((prefix) => path.startsWith(prefix))) continue;
       if (seen === null) seen = clock;
       else {
         seen = seen.clone();
@@ -70,8 +74,10 @@ export class EarlierClocks {
     return union;
   }
 
-  add(prefixes: readonly Path[], clock: Clock): void {
-    this.#become([...this.#all, { prefixes, clock }]);
+  /** Nothing counts as seen at the `emptied` paths, by this clock or an older one. */
+  add(prefixes: readonly Path[], clock: Clock, emptied: readonly Path[]): void {
+    this.#become([...this.#all, { prefixes, clock, except: new Set() }]);
+    for (const { except } of this.#all) for (const path of emptied) except.add(path);
   }
 
   /** Records a widening event. */
@@ -83,7 +89,7 @@ export class EarlierClocks {
   /** Restricts each clock to the prefixes that `narrow` returns, and drops those left with none. */
   narrow(narrow: (prefixes: readonly Path[]) => readonly Path[]): void {
     if (this.isEmpty) return;
-    const narrowed = this.#all.map(({ prefixes, clock }) => ({ prefixes: narrow(prefixes), clock }));
+    const narrowed = this.#all.map((earlier) => ({ ...earlier, prefixes: narrow(earlier.prefixes) }));
     this.#become(narrowed.filter(({ prefixes }) => prefixes.length > 0));
   }
 
@@ -110,6 +116,11 @@ export class EarlierClocks {
       clock.write(writer);
     }
     this.widenings.write(writer);
+    for (const [i, { except }] of this.#all.entries())
+      for (const path of except) {
+        writer.varint(i);
+        writer.byteStringBlob(path);
+      }
     this.#store.put(this.#key, writer.finish());
   }
 }
@@ -117,6 +128,6 @@ export class EarlierClocks {
 function read(reader: Reader): Earlier[] {
   return Array.from({ length: reader.varint() }, () => {
     const prefixes = Array.from({ length: reader.varint() }, () => reader.byteStringBlob());
-    return { prefixes, clock: Clock.read(reader) };
+    return { prefixes, clock: Clock.read(reader), except: new Set() };
   });
 }

@@ -614,8 +614,11 @@ export class Engine extends Records {
    * Prepares the replica to hold more than the paths under `prefixes`. Rolls the clock back to what is true for the
    * wider set: the dots held here, plus all events of the actors for which `isOwn` is true, whose writes are already
    * here. Peers then send the new paths and little else. Reads the whole dot index.
+   *
+   * The records at the `emptied` paths are dropped and fetched again too. `isOwn` must be false for their writers.
    */
-  widen(prefixes: readonly Path[], isOwn: (actor: Actor) => boolean): void {
+  widen(prefixes: readonly Path[], isOwn: (actor: Actor) => boolean, emptied: readonly Path[] = []): void {
+    for (const path of emptied) this.restore(path, EMPTY_ROW);
     const held = new Clock();
     for (const [key] of this.dots.range('', KEYS_END)) {
       const { actor, n } = dotOfKey(key);
@@ -624,7 +627,7 @@ export class Engine extends Records {
     this.clock.forEach((actor, from, to) => {
       if (isOwn(actor)) held.add(actor, from, to);
     });
-    this.#earlier.add(prefixes, this.clock.clone());
+    this.#earlier.add(prefixes, this.clock.clone(), emptied);
     this.#fallBackTo(held);
     this.prune();
   }

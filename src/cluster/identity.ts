@@ -26,7 +26,7 @@ import type { Row } from '../../crdts/record.ts';
 import { isCurrent, isEstablished, MEMBER_STATUSES, type MemberEntry } from './membership.ts';
 import { encodeRuns, type NodeRecord, pathOfNode, REMOVALS, type Run } from './node-record.ts';
 import { NodeTable } from './node-table.ts';
-import { holdsAll, type Prefixes } from './prefixes.ts';
+import type { Prefixes } from './prefixes.ts';
 import { readMark } from '../../crdts/types/counter.ts';
 import { decodeValue, encodeValue, setRegister } from '../../crdts/types/register.ts';
 import type { OrderedStore } from '../../crdts/store.ts';
@@ -86,13 +86,15 @@ export interface IdentityOptions {
    * the store's existing id. A new store adopts the id of the first peer it meets, even if it has already written data.
    */
   readonly cluster?: string | undefined;
-  /** Leaves only: the key prefixes to hold. Default: the previous ones, or `granted` for a new store. */
+  /** Leaves only: the key prefixes to hold. Default: those last asked for, or else `granted`. */
   readonly interests?: readonly string[] | undefined;
   /** Leaves only: the key prefixes that the token covers. Default: all keys. */
   readonly granted?: Prefixes;
 }
 
 export class Identity {
+  /** Disowned actors that count as this leaf's own while it completes their last events (replica/withholding.ts). */
+  reclaimed: Clock | undefined;
   readonly #engine: Engine;
   readonly #options: IdentityOptions;
   #node: string;
@@ -142,13 +144,7 @@ export class Identity {
         },
       );
     }
-    const granted = options.granted ?? null;
-    this.#interests = (node === undefined ? (options.interests ?? granted) : interests) ?? null;
-    // The leaf would keep requesting its existing prefixes until a member has their data, and members would refuse.
-    if (!holdsAll(granted, this.#interests)) {
-      const text = 'This store holds keys that the token does not cover. Use another directory or a wider token.';
-      throw new HearsayError('InterestsChanged', text, { stored: this.#interests, wanted: granted });
-    }
+    this.#interests = (node === undefined ? (options.interests ?? options.granted) : interests) ?? null;
     this.#disowned = new Set(disowned === undefined ? [] : readActors(disowned));
     this.#givenName = options.isNameGiven === true ? options.name : name;
     if (saved === undefined || this.#givenName !== name) this.#save();
@@ -429,7 +425,8 @@ export class Identity {
 
   isOwn(actor: Actor): boolean {
     if (actor === this.#engine.actor) return true;
-    return this.#listedActors.has(actor) && this.nodeOf(actor) === this.#node && !this.#disowned.has(actor);
+    if (!this.#listedActors.has(actor) || this.nodeOf(actor) !== this.#node) return false;
+    return !this.#disowned.has(actor) || (this.reclaimed?.max(actor) ?? 0) > 0;
   }
 
   /** The actors for which `isOwn` is true. */

@@ -164,7 +164,12 @@ export interface ReplicaCore {
    * evicted once a member has them. Throws `TooManyPrefixes` or `NotPermitted`.
    */
   hold(prefixes: readonly string[], now: Now): void;
-  /** The key prefixes that a leaf was asked to hold, or null for all keys. */
+  /**
+   * Leaves only: adopts the claims of another token and closes the links. Keys that it does not cover are evicted at
+   * once, and unsent writes that it does not allow are withheld (withholding.ts). Throws `TooManyPrefixes`.
+   */
+  regrant(grant: Grant, now: Now): void;
+  /** The key prefixes that a leaf was asked to hold and that its token covers, or null for all keys. */
   readonly interests: Prefixes;
   /** Whether keys outside `interests` are still stored here, waiting to be evicted once a member has them. */
   readonly isLettingGo: boolean;

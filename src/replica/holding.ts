@@ -1,7 +1,8 @@
 /**
- * Manages changes to the set of keys that a leaf holds. There are two lists of prefixes:
+ * Manages changes to the set of keys that a leaf holds. There are three lists of prefixes:
  *
- *     wanted   the prefixes that the app last passed to `hold`; the leaf may write only under these
+ *     asked    the prefixes that the app last passed as `interests` or to `hold`; all keys if it never has
+ *     wanted   the part of `asked` that the token covers; the leaf may write only under these
  *     held     the prefixes that the leaf stores and asks members for; its clock is accurate for all of them
  *
  * When the app adds prefixes (*widening*), `held` grows at once. The leaf's clock would now claim events under the new
@@ -11,25 +12,32 @@
  * When the app drops prefixes (*narrowing*), the leaf waits until a member has all its data. Then `held` shrinks, the
  * links close, and the keys that are no longer held are evicted, a slice at a time.
  *
- * Invariant: every wanted prefix is held.
+ * When the token stops covering a held prefix, the leaf cannot wait, because members would refuse it. It evicts those
+ * keys at once, and withholds its own writes to them (withholding.ts). Unsent writes to keys that have become read-only
+ * are found when the leaf meets a member. They are withheld too, and their records are fetched again as after widening.
  *
- * ⚑ narrow-safe: nothing is evicted before a member has it durably, because the leaf may have the only copy.
+ * Invariant: every wanted prefix is held, and the token covers every held prefix.
+ *
+ * ⚑ narrow-safe: nothing is evicted before a member has it durably, because the leaf may have the only copy. The
+ * exception is a lost right, and then the leaf's own writes are kept for the app.
  * ⚑ narrow-actor: after narrowing, the leaf writes under a new actor, and its `complete` messages no longer cover its
  * earlier actors. Some of their events were evicted, so the leaf cannot send them. A `complete` would make a member add
  * those events to its clock without having received them.
  */
-import { Clock } from '../../crdts/clock.ts';
 import type { Dot } from '../../crdts/dot.ts';
 import type { Engine } from '../../crdts/engine.ts';
 import { HearsayError } from '../../crdts/error.ts';
 import { endOfPrefix, keyRange, type Path, SYSTEM } from '../../crdts/path.ts';
 import { EMPTY_ROW } from '../../crdts/record.ts';
 import { decodeValue, encodeValue } from '../../crdts/types/register.ts';
+import type { Value } from '../../crdts/value.ts';
 import type { Key } from '../../crdts/store.ts';
+import { type Grant, prefixesOf } from '../cluster/grants.ts';
 import { bothOf, eitherOf, holdsAll, type Prefixes } from '../cluster/prefixes.ts';
 import type { Core, Now } from '../sync/core.ts';
 import type { ReplicationBacklog } from '../sync/replication-backlog.ts';
 import type { Link } from '../sync/link.ts';
+import { FINAL, LACKING, UNCHECKED, Withholding } from './withholding.ts';
 
 /** Prefixes per leaf. Every record is checked against each of them, here and on members. */
 export const PREFIXES_MAX = 100;
@@ -50,12 +58,19 @@ export interface HoldingParts {
   readonly ensureActor: () => void;
   /** Whether a bulk removal is in progress. */
   readonly isRemoving: () => boolean;
+  /** Whether records of that path may be sent. */
+  readonly mayTell: (path: Path) => boolean;
   readonly touched: () => void;
 }
 
 export class Holding {
+  readonly withholding: Withholding;
+  /** The claims of this leaf's token, if it has one. */
+  grant: Grant | undefined;
   readonly #parts: HoldingParts;
   readonly #core: Core;
+  /** Undefined in a store of an earlier version, and in a new one. */
+  #asked: Prefixes | undefined;
   #wanted: Prefixes;
   /**
    * The previously held prefixes, whose keys outside `held` must still be evicted. Undefined if no eviction is pending.
@@ -63,6 +78,8 @@ export class Holding {
   #leaving: Prefixes | undefined;
   /** Links on which the member has sent everything that it had when it connected. */
   readonly #met = new WeakSet<Link>();
+  /** Links whose member's clock has been searched for writes that may not be sent. */
+  readonly #searched = new WeakSet<Link>();
   #isEvicting = false;
 
   constructor(parts: HoldingParts) {
@@ -71,6 +88,8 @@ export class Holding {
     const saved = savedIn(parts.core.engine);
     this.#wanted = saved[0] === undefined ? parts.core.identity.interests : saved[0];
     this.#leaving = saved[2] === true ? (saved[1] ?? null) : undefined;
+    this.#asked = saved[3];
+    this.withholding = new Withholding(parts.core, () => this.#meetAnew());
   }
 
   get wanted(): Prefixes {
@@ -91,23 +110,58 @@ export class Holding {
   #save(): void {
     const { engine } = this.#core;
     const isLeaving = this.#leaving !== undefined;
-    const lists = [this.#wanted, this.#leaving ?? null].map((list) => (list === null ? null : [...list]));
-    engine.store.put(keyIn(engine), encodeValue([...lists, isLeaving]));
+    const saved = [this.#wanted, this.#leaving ?? null, isLeaving];
+    if (this.#asked !== undefined) saved.push(this.#asked);
+    engine.store.put(keyIn(engine), encodeValue(saved as Value));
     this.#parts.touched();
   }
 
   // ---------------------------------------------------------------- changing prefixes
 
-  /** Sets the wanted prefixes. Throws `TooManyPrefixes`. */
-  hold(prefixes: Prefixes): void {
+  /** Adopts a token's claims. Call it at opening too. Throws `TooManyPrefixes`. */
+  regrant(grant: Grant | undefined, interests: Prefixes | undefined): void {
     const { engine, identity } = this.#core;
-    const wanted = eitherOf(prefixes, []);
+    const granted = prefixesOf(grant);
+    const before = identity.interests;
+    // If nothing is saved, prefixes that are narrower than the token's were the app's choice.
+    const isChosen = holdsAll(granted, this.#wanted) && !holdsAll(this.#wanted, granted);
+    const asked = interests ?? (this.#asked === undefined && isChosen ? this.#wanted : (this.#asked ?? null));
+    this.grant = grant;
+    this.#meetAnew();
+    if (!holdsAll(granted, before)) {
+      const paths = pathsOf(granted);
+      const isKept = (path: Path): boolean => paths.some((prefix) => path.startsWith(prefix));
+      // A store without a cluster has sent nothing, so its rounds may complete the withheld dots like any others.
+      const isNew = identity.cluster === null;
+      this.#letAllGo();
+      this.withholding.withhold(engine.clock, isKept, isNew ? FINAL : UNCHECKED);
+      if (!isNew) this.withholding.owe();
+      this.#wanted = bothOf(this.#wanted, granted);
+      this.#leaving = before;
+      this.#shrink(bothOf(before, granted));
+      if (!isNew) this.#disown();
+      this.#letAllGo();
+    }
+    // Without a token there is nothing to follow.
+    if (grant !== undefined || interests !== undefined) this.hold(asked);
+  }
+
+  /** Sets the prefixes that the app asks for. Throws `TooManyPrefixes`. */
+  hold(asked: Prefixes): void {
+    this.#want(eitherOf(bothOf(asked, prefixesOf(this.grant)), []));
+    if (JSON.stringify(asked) === JSON.stringify(this.#asked)) return;
+    this.#asked = asked && [...asked];
+    this.#save();
+  }
+
+  #want(wanted: Prefixes): void {
+    const { identity } = this.#core;
     const before = identity.interests;
     if (holdsAll(this.#wanted, wanted) && holdsAll(wanted, this.#wanted)) return;
     // Nothing is stored outside `wanted`, so shrink at once. Otherwise the leaf would fetch keys only to evict them.
     if (this.#leaving === undefined && holdsAll(before, wanted) && this.#isNothingBut(wanted)) {
       this.#wanted = wanted;
-      this.#shrink();
+      this.#shrink(wanted);
       return this.#meetAnew();
     }
     const held = holdsAll(before, wanted) ? before : eitherOf(before, wanted);
@@ -115,16 +169,21 @@ export class Holding {
       const text = `The leaf would hold ${held.length} prefixes, including those awaiting eviction. The limit is ${PREFIXES_MAX}. Hold fewer, sync with a member, then add the rest.`;
       throw new HearsayError('TooManyPrefixes', text, { limit: PREFIXES_MAX });
     }
-    if (held !== before) {
-      // Finish the pending eviction first, so that stale records are not mistaken for synced ones.
-      while (this.#leaving !== undefined) this.#letGo(Number.POSITIVE_INFINITY);
-      engine.widen(pathsOf(before), (actor) => identity.isOwn(actor));
-      identity.hold(held);
-      engine.widened(this.#parts.declare());
-    }
+    if (held !== before) this.#widen(held);
     this.#wanted = wanted;
     this.#save();
-    if (held !== before) this.#meetAnew();
+  }
+
+  /** Rolls the clock back, so that members send the keys that `held` adds and the records at the `emptied` paths. */
+  #widen(held: Prefixes, emptied?: readonly Path[]): void {
+    const { engine, identity } = this.#core;
+    // This also ends a write-off, during which disowned actors count as own.
+    this.#meetAnew();
+    // Finish the pending eviction first, so that stale records are not mistaken for synced ones.
+    this.#letAllGo();
+    engine.widen(pathsOf(identity.interests), (actor) => identity.isOwn(actor), emptied);
+    identity.hold(held);
+    engine.widened(this.#parts.declare());
   }
 
   #meetAnew(): void {
@@ -147,11 +206,12 @@ export class Holding {
    * unnecessary.
    */
   isMute(link: Link, { monoMs }: Now): boolean {
+    if (this.withholding.isMute(link)) return true;
     return this.#core.engine.isWidened && !this.#hasCaughtUp(link) && monoMs < this.muteUntilMs(link);
   }
 
   muteUntilMs(link: Link): number {
-    return link.openedMs + this.#core.pace.silenceMs;
+    return this.withholding.isMute(link) ? Number.POSITIVE_INFINITY : link.openedMs + this.#core.pace.silenceMs;
   }
 
   // ---------------------------------------------------------------- eviction
@@ -161,50 +221,58 @@ export class Holding {
     return this.#leaving !== undefined || !holdsAll(this.#wanted, this.#core.identity.interests);
   }
 
-  /** Starts evicting unwanted keys once a member has them. */
-  advance(): void {
+  /** Withholds what may not be sent, and starts evicting unwanted keys once a member has them. */
+  advance({ monoMs }: Now): void {
+    for (const link of this.#core.memberLinks) {
+      if (!link.isReady || !this.#hasCaughtUp(link)) continue;
+      if (!this.#searched.has(link) && this.#revert(link)) return;
+      this.withholding.advance(link, monoMs);
+    }
     if (this.#leaving !== undefined || !this.isUnsettled || this.#parts.isRemoving()) return;
     for (const link of this.#core.links.values()) if (this.#hasAll(link)) return this.#narrow();
+  }
+
+  /** Takes back the writes that the member lacks and that may not be sent. Returns false if there are none. */
+  #revert(link: Link): boolean {
+    this.#searched.add(link);
+    if (this.grant === undefined) return false;
+    this.withholding.check(link, LACKING);
+    const paths = this.withholding.withhold(link.peer.behind, this.#parts.mayTell, LACKING);
+    if (paths.length === 0) return false;
+    this.#meetAnew();
+    this.withholding.owe();
+    this.#disown();
+    this.#widen(this.#core.identity.interests, paths);
+    return true;
   }
 
   /** ⚑ narrow-safe: whether the member has everything durably. */
   #hasAll(link: Link): boolean {
     const isMet = link.isReady && link.info?.role === 'member' && this.#hasCaughtUp(link);
-    return isMet && this.#parts.replicationBacklog.arePaid(link) && !this.#isWithheld(link);
-  }
-
-  /** Whether the peer lacks a local write that would be evicted and that the current token does not allow sending. */
-  #isWithheld({ peer: { behind } }: Link): boolean {
-    const { engine, identity } = this.#core;
-    const own = new Clock();
-    for (const actor of behind.actors()) {
-      if (!identity.isOwn(actor)) continue;
-      for (const { from, to } of behind.intervalsOf(actor)) own.add(actor, from, to);
-    }
-    while (!own.isEmpty) {
-      for (const { path } of engine.walk(own, SLICE_RECORDS))
-        if (!path.startsWith(SYSTEM) && !this.isWanted(path)) return true;
-    }
-    return false;
+    return isMet && this.#parts.replicationBacklog.arePaid(link);
   }
 
   #narrow(): void {
+    this.#meetAnew();
+    this.#leaving = this.#core.identity.interests;
+    this.#shrink(this.#wanted);
+    this.#disown();
+  }
+
+  #disown(): void {
     const { engine, identity } = this.#core;
-    this.#leaving = identity.interests;
     // ⚑ narrow-actor: a leaf that has never written has no actor to replace.
     const hasWritten = identity.isKnown || engine.actor !== null;
     identity.disown();
     engine.end();
-    this.#shrink();
     if (hasWritten) this.#parts.ensureActor();
-    this.#meetAnew();
   }
 
-  /** Reduces the held prefixes to the wanted ones. */
-  #shrink(): void {
+  /** Reduces the held prefixes. */
+  #shrink(held: Prefixes): void {
     const { engine, identity } = this.#core;
-    identity.hold(this.#wanted);
-    const paths = pathsOf(this.#wanted);
+    identity.hold(held);
+    const paths = pathsOf(held);
     engine.narrow((prefixes) => bothOf(prefixes, paths) ?? prefixes);
     this.#save();
   }
@@ -227,6 +295,10 @@ export class Holding {
     this.#letGo(SLICE_RECORDS);
   }
 
+  #letAllGo(): void {
+    if (this.#leaving !== undefined) this.#letGo(Number.POSITIVE_INFINITY);
+  }
+
   #letGo(count: number): void {
     const { engine, identity } = this.#core;
     this.#isEvicting = true;
@@ -247,9 +319,11 @@ export class Holding {
 
 const keyIn = ({ shard }: Engine): Key => `h${String.fromCharCode(shard >> 8, shard & 0xff)}`;
 
-function savedIn(engine: Engine): [wanted?: Prefixes, leaving?: Prefixes, isLeaving?: boolean] {
+type Saved = [wanted?: Prefixes, leaving?: Prefixes, isLeaving?: boolean, asked?: Prefixes];
+
+function savedIn(engine: Engine): Saved {
   const stored = engine.store.get(keyIn(engine));
-  return stored === undefined ? [] : (decodeValue(stored) as [Prefixes?, Prefixes?, boolean?]);
+  return stored === undefined ? [] : (decodeValue(stored) as Saved);
 }
 
 /** Whether the store still has some records of a prefix that it has dropped. */

@@ -21,15 +21,16 @@ import { type Holding, pathsOf } from './holding.ts';
 export class Reach {
   readonly #core: Core;
   readonly #holding: Holding;
-  readonly #grant: Grant | undefined;
   #interests: Prefixes = null;
   #held: readonly Path[] | null = null;
 
-  /** `grant` holds the claims of this leaf's token, if it has one. */
-  constructor(core: Core, holding: Holding, grant: Grant | undefined) {
+  constructor(core: Core, holding: Holding) {
     this.#core = core;
     this.#holding = holding;
-    this.#grant = grant;
+  }
+
+  get #grant(): Grant | undefined {
+    return this.#holding.grant;
   }
 
   /** The path prefixes held here, or null if everything is held. */

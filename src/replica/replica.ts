@@ -26,10 +26,10 @@ import { decodeFrame, type Frame } from '../protocol/codec.ts';
 import type { Hello, Message } from '../protocol/messages.ts';
 import { unreachable } from '../protocol/unreachable.ts';
 import { DETECTOR_PRESETS } from '../cluster/detector.ts';
-import { prefixesOf, type Proven } from '../cluster/grants.ts';
+import { type Grant, permits, prefixesOf, type Proven } from '../cluster/grants.ts';
 import { Identity } from '../cluster/identity.ts';
 import type { MemberEntry } from '../cluster/membership.ts';
-import type { Prefixes } from '../cluster/prefixes.ts';
+import { holdsAll, type Prefixes } from '../cluster/prefixes.ts';
 import type { ListedToken, TokenEntry } from '../cluster/tokens.ts';
 import { ClockBases } from '../sync/clock-bases.ts';
 import type { Core } from '../sync/core.ts';
@@ -210,9 +210,10 @@ export class Replica implements ReplicaCore {
       ensureActor: () => this.#writing.ensureActor(),
       declare: () => this.#writing.declare(),
       isRemoving: () => !this.removals.isIdle,
+      mayTell: (path) => this.#reach.mayTell(path),
       touched: () => (this.#batches.isDirty = true),
     });
-    this.#reach = new Reach(this.#core, this.#holding, options.grant);
+    this.#reach = new Reach(this.#core, this.#holding);
     this.#comparing = new Comparing({
       core: this.#core,
       reach: this.#reach,
@@ -317,7 +318,7 @@ export class Replica implements ReplicaCore {
       isDeletedHere: (path) => this.removals.notes.isAbout(path),
       write: (edits) => this.write(edits, this.#now),
     });
-    if (options.interests !== undefined) this.#holding.hold(options.interests);
+    if (options.role === 'leaf') this.#regrant(options.grant, options.interests);
     if (options.role === 'member' && memberParts !== null)
       this.#baseMaker = new memberParts.BaseMaker(
         this.#core,
@@ -398,6 +399,21 @@ export class Replica implements ReplicaCore {
     this.#advance(now);
   }
 
+  regrant(grant: Grant, now: Now): void {
+    this.#enter(now);
+    this.#regrant(grant);
+    this.#advance(now);
+  }
+
+  #regrant(grant: Grant | undefined, interests?: readonly string[]): void {
+    const { removals } = this;
+    // The deletes must exist before they can be withheld.
+    while (grant !== undefined && removals.notes.all.some(({ prefix }) => !permits(grant, prefix))) removals.advance();
+    // The journal has copies of values.
+    if (!holdsAll(prefixesOf(grant), this.identity.interests)) this.#journal.clear();
+    this.#holding.regrant(grant, interests);
+  }
+
   // ---------------------------------------------------------------- durability
 
   closeBatch(now: Now): number {
@@ -433,7 +449,7 @@ export class Replica implements ReplicaCore {
       for (const peer of this.#links.awake) this.#advanceLink(peer, isSilent, now);
       for (const peer of this.#links.parking?.busy ?? []) this.#advanceLink(peer, isSilent, now);
     }
-    if (this.#core.role === 'leaf') this.#holding.advance();
+    if (this.#core.role === 'leaf') this.#holding.advance(now);
     this.#requests.advance(this.#batches.durable, now);
   }
 
@@ -552,6 +568,7 @@ export class Replica implements ReplicaCore {
     this.#links.delete(peer);
     this.#parts.closed(peer.link, now.monoMs);
     this.#tombstones.closed(peer.link);
+    this.#holding.withholding.closed(peer.link);
     this.#roster.closed(peer.link);
     this.#contents.closed(peer.link);
     this.#liveness.closed(peer.link);
@@ -690,7 +707,8 @@ export class Replica implements ReplicaCore {
         return this.#tombstones.answerStable(link, message.dots);
       case 'stable':
         checkIsMember(link);
-        return this.#tombstones.onStable(link, message.dots);
+        this.#tombstones.onStable(link, message.dots);
+        return this.#holding.withholding.stable(link, decodeClock(message.dots));
       case 'buckets':
         checkIsMember(link);
         if (this.#core.role === 'leaf') return;

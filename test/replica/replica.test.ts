@@ -585,10 +585,8 @@ describe('a replica', () => {
     expect(world.node('l', { store, role: 'leaf' }).replica.interests).toEqual(['a']);
     expect(world.node('l', { store, role: 'leaf', interests: ['b'] }).replica.interests).toEqual(['b']);
     const grant = { id: '00c0ffee00c0ffee', mode: 'write', prefixes: ['c'], expiresMs: null } as const;
-    for (const interests of [undefined, ['c']])
-      expect(() => world.node('l', { store, role: 'leaf', grant, interests })).toThrow(
-        expect.objectContaining({ code: 'InterestsChanged' }),
-      );
+    expect(world.node('l', { store, role: 'leaf', grant }).replica.interests).toEqual([]);
+    expect(world.node('l', { store, role: 'leaf', grant, interests: ['c'] }).replica.interests).toEqual(['c']);
   });
 
   it('[LEAF] holds and offers only its prefixes, and refuses writes outside them', () => {
