@@ -19,7 +19,7 @@ import { type Engine, isCorruptionError } from '../../crdts/engine.ts';
 import { SYSTEM } from '../../crdts/path.ts';
 
 /** In the key space of a leaf's own state (sync/key-spaces.ts). Versions that do not know this key ignore it. */
-const KEY = 'h\0\0u';
+export const UNSENT_KEY = 'h\0\0u';
 /** Each group adds about 14 bytes to every commit while its writes are unsent. */
 const GROUPS_MAX = 16;
 /** Dots read from the index at a time. */
@@ -41,7 +41,7 @@ export class UnsentWrites {
     this.#engine = engine;
     this.#isOwn = isOwn;
     try {
-      const reader = new Reader(engine.store.get(KEY) as Uint8Array);
+      const reader = new Reader(engine.store.get(UNSENT_KEY) as Uint8Array);
       for (let left = reader.varint(); left > 0; left--)
         this.#groups.push({ count: reader.varint(), dots: Clock.read(reader) });
     } catch {
@@ -117,6 +117,6 @@ export class UnsentWrites {
       writer.varint(count);
       dots.write(writer);
     }
-    this.#engine.store.put(KEY, writer.finish());
+    this.#engine.store.put(UNSENT_KEY, writer.finish());
   }
 }

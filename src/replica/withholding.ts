@@ -12,8 +12,8 @@
  *                     ─▶ reconnect, so that its clock is current; the withheld writes that it has are forgotten
  *                     ─▶ write-off: the debt is completed on that link alone ─▶ the actors are disowned for good
  *
- * A member that vouches has heard from every other member since the loss, so it has each of the leaf's events that any
- * member has. While a member is down, none vouches.
+ * ⚑ write-off: only a member that vouches completes the debt. It has heard from every other member since the loss, so
+ * it has each of the leaf's events that any member has. While a member is down, none vouches.
  */
 import { Reader, Writer } from '../../crdts/bytes.ts';
 import { Clock } from '../../crdts/clock.ts';

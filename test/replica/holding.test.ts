@@ -4,6 +4,7 @@
  */
 import { describe, expect, it } from 'vitest';
 import { MemoryStore } from '../../crdts/memory.ts';
+import { withheldIn } from '../../src/accounts/withheld-items.ts';
 import type { Grant } from '../../src/cluster/grants.ts';
 import { World, type WireNode } from '../support/wire.ts';
 
@@ -151,7 +152,7 @@ describe('a leaf that is to hold less', () => {
     expect(member.data.register('a3').get()).toBe('by the leaf');
   });
 
-  it('⚑ narrow-safe: keeps what it has written, and may not tell any more, until it may again', () => {
+  it('⚑ narrow-safe: keeps for the app what it has written and may not send', () => {
     const world = new World();
     const member = world.node('m');
     const store = new MemoryStore();
@@ -165,13 +166,8 @@ describe('a leaf that is to hold less', () => {
     reader.replica.hold(['a'], world.now());
     world.connect(reader, member, granted('read'));
     world.run(5_000);
-    expect(keysOf(reader)).toEqual(['b0']);
-    for (const link of reader.links.keys()) world.cut(link);
-    world.nodes.pop();
-    const again = open('write');
-    world.connect(again, member, granted('write'));
-    world.run(5_000);
-    expect([keysOf(again), keysOf(member)]).toEqual([[], ['b0']]);
+    expect([keysOf(reader), keysOf(member)]).toEqual([[], []]);
+    expect([...withheldIn(store)]).toMatchObject([{ key: 'b0', value: 'only here' }]);
   });
 
   it('keeps all of a prefix that begins with another one, named or not', () => {
