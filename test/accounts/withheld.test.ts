@@ -90,7 +90,8 @@ describe.each([
 
   test('loses a prefix offline, lists only its unsent writes there, and syncs the rest', async () => {
     const device = newDevice();
-    let { member, join, tokenFor, where } = await cluster();
+    const { tokenFor, where, ...first } = await cluster();
+    let { member, join } = first;
     const [wide, narrow] = [await tokenFor(['user:1/', 'team:7/']), await tokenFor(['user:1/'])];
     let leaf = await device({ join, token: wide });
     await member.register('team:7/a').set('theirs');

@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, describe, expect, test, vi } from 'vitest';
 import { WebSocket } from 'ws';
+import { withheldWrites } from '../../src/accounts/withheld.ts';
 import { open as openPage } from '../../src/browser/open.ts';
 import { memoryStorage } from '../../src/storage/memory.ts';
 import { generateKey, open, type OpenOptions, type Store } from '../../src/index.ts';
@@ -99,7 +100,7 @@ describe.each([
     await eventually(() => expect(standing(leaf)).toEqual(SAVED));
   });
 
-  test('does not call a write saved that its token no longer permits, and sends it with one that does', async () => {
+  test('stops counting a write that is withheld, and does not send it with a later token', async () => {
     const [node, device] = [await newNode({ key: generateKey() }), newDevice()];
     const as = async (mode: 'read' | 'write', urls = [node.address as string]): Promise<Store> =>
       device({ join: urls, token: await node.createToken({ name: mode, mode }) });
@@ -111,16 +112,17 @@ describe.each([
     leaf = await as('read');
     await leaf.synced();
     expect([leaf.register('news').get(), node.register('mine').get()]).toEqual([1, undefined]);
-    expect(standing(leaf)).toEqual([1, 0, 'catching up']);
+    await eventually(() => expect(standing(leaf)).toEqual(SAVED));
     await leaf.close();
 
     leaf = await as('write');
     await eventually(() => expect(standing(leaf)).toEqual(SAVED));
-    expect(node.register('mine').get()).toBe(1);
+    expect(node.register('mine').get()).toBeUndefined();
+    expect(withheldWrites(leaf).get()).toMatchObject([{ key: 'mine', value: 1 }]);
   });
 });
 
-test('a reader counts its earlier write again when its node is replaced by an empty one', async () => {
+test('a reader keeps its earlier write for the app when its node is replaced by an empty one', async () => {
   const [key, device] = [generateKey(), inNode()];
   const as = async (node: Store, mode: 'read' | 'write'): Promise<Store> =>
     device({ join: [node.address as string], token: await node.createToken({ name: mode, mode }) });
@@ -130,7 +132,7 @@ test('a reader counts its earlier write again when its node is replaced by an em
   await writer.synced();
   await Promise.all([writer.close(), first.close()]);
   const reader = await as(await newNode({ key }), 'read');
-  await eventually(() => expect(standing(reader)).toEqual([1, 0, 'catching up']));
+  await eventually(() => expect(withheldWrites(reader).get()).toMatchObject([{ key: 'mine', value: 1 }]));
 });
 
 test('a store without the record of unsent writes, as earlier versions left it, counts the records that it wrote', async () => {

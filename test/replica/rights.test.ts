@@ -12,7 +12,8 @@ import { type WireNode, World } from '../support/wire.ts';
 
 /** A letter is a prefix. */
 function grantOf(write: string, read = ''): Grant {
-  return { id: 'aa'.repeat(8), mode: 'write', prefixes: [...write, ...read], writable: [...write], expiresMs: null };
+  const writable = write.split('');
+  return { id: 'aa'.repeat(8), mode: 'write', prefixes: (write + read).split(''), writable, expiresMs: null };
 }
 
 /** The live dots under a prefix, by path. */
