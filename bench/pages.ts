@@ -69,6 +69,8 @@ async function inTab<Result>(site: Site, measure: (page: Page) => Promise<Result
 
 // ---------------------------------------------------------------- what runs in a page
 
+/** A function cannot be passed to a page. */
+type PlainOptions = Omit<OpenOptions, 'token'>;
 declare const hearsay: { open(options: OpenOptions): Promise<Store> };
 declare let store: Store;
 declare let records: readonly (readonly [string, Uint8Array<ArrayBuffer>])[];
@@ -132,7 +134,7 @@ async function readAll(): Promise<number> {
 }
 
 /** In a page: until all that the node has is kept here. */
-async function fetchAll(options: OpenOptions): Promise<number> {
+async function fetchAll(options: PlainOptions): Promise<number> {
   const beginMs = performance.now();
   store = await hearsay.open(options);
   await store.synced();
@@ -237,7 +239,7 @@ async function large(site: Site, { isQuick, rounds }: Effort): Promise<Row[]> {
     return page.evaluate(putAwaited, BATCH);
   });
   let round = 0;
-  const options = (): OpenOptions => ({ name: `fetched ${round}`, join: [site.origin], interests: [PREFIX] });
+  const options = (): PlainOptions => ({ name: `fetched ${round}`, join: [site.origin], interests: [PREFIX] });
   const times = await inTurns(rounds, {
     ours: async () => {
       round++;
@@ -262,7 +264,7 @@ async function large(site: Site, { isQuick, rounds }: Effort): Promise<Row[]> {
 }
 
 /** What comes over the wire for a page that was closed while the node went on. */
-async function backAfterAMonth(site: Site, options: OpenOptions, keys: readonly string[]): Promise<Row[]> {
+async function backAfterAMonth(site: Site, options: PlainOptions, keys: readonly string[]): Promise<Row[]> {
   const { node } = site;
   const some = keys.length / 100;
   // In another order than they were written: dots that follow each other would take less to name.

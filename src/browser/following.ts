@@ -65,7 +65,7 @@ export interface Source {
 }
 
 /** The source before there is a mirror. */
-const NOTHING: Source = { entries: () => [], scan: () => [] };
+export const NOTHING: Source = { entries: () => [], scan: () => [] };
 
 export class Following implements WritingHost, Successor {
   readonly #tab: string;

@@ -4,21 +4,9 @@
  * the token in `localStorage`. An invitation works once, so it is then removed from the URL.
  */
 import { HearsayError } from '../../crdts/error.ts';
+import { keptToken, placeOf } from './kept-token.ts';
 
 const INVITE = /[#&]invite=(hi1_[\w-]+)/;
-
-/** The `localStorage` key of a store's token. */
-const placeOf = (name: string): string => `hearsay: ${name} (token)`;
-
-/** Returns the token that an earlier invitation provided for the store `name`, if any. */
-export function keptToken(name: string): string | undefined {
-  try {
-    return localStorage.getItem(placeOf(name)) ?? undefined;
-  } catch {
-    // `localStorage` is denied or missing, so no token was kept.
-    return undefined;
-  }
-}
 
 /**
  * Redeems the invitation in the page's URL and returns the token for the store `name`. Returns undefined if that yields

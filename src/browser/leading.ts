@@ -68,6 +68,10 @@ export interface LeadingParts {
   readonly given: () => string;
   /** Called with the connection options of a newly opened tab. */
   readonly give: (given: string) => void;
+  /** Calls the token function of that tab, or any other. */
+  readonly renew: (tab: string) => void;
+  /** Makes all tabs close and forget the store. */
+  readonly abandon: () => void;
 }
 
 export class Leading {
@@ -104,7 +108,11 @@ export class Leading {
       // Any tab may be the next leader, so all need the options.
       this.#sayWhoLeads();
     };
-    this.#answers = { ...answersOf(parts), give };
+    const renewToken = (tab: string): void => {
+      parts.renew(tab);
+      this.#sayWhoLeads();
+    };
+    this.#answers = { ...answersOf(parts), give, renewToken, destroy: this.destroy };
     this.#sayWhoLeads();
   }
 
@@ -154,6 +162,8 @@ export class Leading {
       case 'who':
         return this.#tellStatus();
       case 'write':
+        // A tab that was stalled during `destroy` must not write to the next user's store.
+        if (message.birth && message.birth !== this.birth) return;
         this.#isStatusStale = true;
         for (const order of message.orders) void this.#carryOut(tab, order);
         return;
@@ -218,6 +228,14 @@ export class Leading {
     await store.flush();
     for (const { remove } of copies) remove();
   }
+
+  /** Abandons the store unless that would lose a write. No write is accepted between the check and the end. */
+  readonly destroy = async (): Promise<void> => {
+    const { checkAllSent } = await import('./seal.ts');
+    await this.recover();
+    checkAllSent(this.#parts.node);
+    this.#parts.abandon();
+  };
 
   /** The store reports its own failures, and the copies stay for the next attempt. */
   #tryRecover(): Promise<void> {

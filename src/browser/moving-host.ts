@@ -27,17 +27,21 @@ export class MovingHost implements WritingHost {
     return this.#host;
   }
 
+  get #reading(): WritingHost | undefined {
+    return this.slot.isDestroyed ? undefined : this.#host;
+  }
+
   get #host(): WritingHost {
     if (this.current === undefined) throw closed();
     return this.current;
   }
 
   entries(path: Path): readonly Entry[] {
-    return this.#host.entries(path);
+    return this.#reading?.entries(path) ?? [];
   }
 
   scan(start: Path, end: Path, reverse?: boolean): Iterable<readonly [Path, readonly Entry[]]> {
-    return this.#host.scan(start, end, reverse);
+    return this.#reading?.scan(start, end, reverse) ?? [];
   }
 
   get revision(): object | undefined {
@@ -45,7 +49,7 @@ export class MovingHost implements WritingHost {
   }
 
   get lists(): Lists | undefined {
-    return this.#host.lists;
+    return this.#reading?.lists;
   }
 
   nowMs(): number {

@@ -72,6 +72,10 @@ export class PageNetwork implements Network {
     this.#mesh.join(url);
   }
 
+  redial(): void {
+    this.#look();
+  }
+
   membersChanged(): void {
     const others = this.#node.members().filter((member) => member.node !== this.#node.id && isCurrent(member));
     this.#mesh.setMembers(others);
@@ -101,9 +105,7 @@ export class PageNetwork implements Network {
 
 /** Without a logger of the app's own, a refusal goes to the console. Otherwise the page would just never sync. */
 function report(refusal: Refusal, logger: Logger): void {
-  const { node, addresses, reason, code } = refusal;
+  const { addresses, reason, code } = refusal;
   logger.warn({ ...refusal }, 'node rejects this page until the cause is fixed');
-  // A page also tries the addresses that known members advertise. They are other origins, so that refusal is normal.
-  if (logger === silent && (node === null || code !== 'OriginForbidden'))
-    console.warn(`hearsay: ${addresses[0]} rejects this page. ${reason}${REMEDIES[code] ?? ''}`);
+  if (logger === silent) console.warn(`hearsay: ${addresses[0]} rejects this page. ${reason}${REMEDIES[code] ?? ''}`);
 }

@@ -7,12 +7,11 @@ import type { Config, OpenOptions } from '../node/options.ts';
 import { opened } from '../store/observer.ts';
 import { Store } from '../store/store.ts';
 import type { StoreHost } from '../store/store-host.ts';
-import type { DialOnce } from '../transport/contract.ts';
 import { checkOptions, notInBrowser } from './config.ts';
 import { inspectorOf } from './inspector.ts';
 import type { SealSelf } from '../transport/seal-dialer.ts';
 import { unhex } from '../protocol/terms.ts';
-import { invitedToken, keptToken } from './invitation.ts';
+import { keptToken } from './kept-token.ts';
 import { PageNetwork } from './network.ts';
 import { PageStore } from './page-store.ts';
 import { sha256 } from './sha256.ts';
@@ -31,52 +30,71 @@ const randomBytes = (count: number): Uint8Array => crypto.getRandomValues(new Ui
  * - `InvalidOption` or `NotInBrowser` for bad options.
  * - `NotPermitted` for interests that the token does not cover.
  * - `StorageFull` or `StorageFailed` if the browser's storage fails.
- * - `ClusterMismatch` or `InterestsChanged` if the options conflict with the existing store.
+ * - `ClusterMismatch`, `InterestsChanged` or `UserMismatch` if the options conflict with the existing store.
  *
  * If it throws, it holds no resources.
  */
 export async function open(options: OpenOptions): Promise<Store> {
-  const { name } = checkOptions(options, null);
+  const { name, fetchToken } = checkOptions(options, null);
   const { join, interests } = options;
-  const token = options.token ?? (await invitedToken(name, join));
-  const { config } = await configured({ ...options, token });
-  const own = JSON.stringify({ token, join: join?.length === 0 ? undefined : join });
+  const token = options.token ?? (await invited(name, join));
+  const { config, seal } = await configured({ ...options, token });
+  const user = config.user ?? config.token?.claims.user;
+  // JSON omits a function.
+  const own = JSON.stringify({ token, renews: fetchToken && true, user, join: join?.length === 0 ? undefined : join });
   // Another tab may have passed other connection options or chosen other prefixes in the meantime.
-  const current = (given = own, isOpen = false): Promise<Configured> =>
-    configured({ ...options, ...JSON.parse(given), interests: isOpen ? undefined : interests });
-  const begin: OpenStore = async (kept, { isOpen, given, ...parts }) => {
-    return Store.begin({ ...platformOf(await current(given, isOpen)), ...parts, storage: kept });
+  const current = (given = own, isOpen = false): Promise<Configured> => {
+    const { renews, ...shared } = JSON.parse(given);
+    return configured({ ...options, ...shared, interests: isOpen ? undefined : interests }, renews);
+  };
+  const begin: OpenStore = async (kept, { isOpen, given, relay, ...parts }) => {
+    const { config, seal, renews } = await current(given, isOpen);
+    const fetch = seal && renews && relay ? relay(seal) : fetchToken;
+    return Store.begin({ ...platformOf({ ...config, fetchToken: fetch }, seal), ...parts, storage: kept });
   };
   const { storage } = config;
   const store = await (storage === null
-    ? PageStore.begin(config, begin, own)
+    ? PageStore.begin(config, begin, own, seal)
     : begin(storage === 'memory' ? memoryStorage() : storage, {}));
   const { slot } = (store as unknown as { host: StoreHost }).host;
   slot.files = {
     name: storage === null && name,
     hash: sha256,
-    dial: async (self) => dialOf(await current(slot.given?.(), true), self),
+    dial: async (self) => {
+      const { config, seal } = await current(slot.given?.(), true);
+      const token = slot.signIn?.token ?? config.token;
+      return seal === null || token === null ? dialInTheOpen : seal.sealedDial(dialSocket, token, self);
+    },
   };
   return opened(store as Store);
+}
+
+/** If the code that redeems an invitation cannot be loaded, the link stays for the next attempt. */
+async function invited(name: string, join: OpenOptions['join']): Promise<string | undefined> {
+  if (!globalThis.location?.hash?.includes('invite=')) return undefined;
+  return (await import('./seal.ts').catch(() => {}))?.invitedToken(name, join);
 }
 
 interface Configured {
   readonly config: Config;
   readonly seal: typeof Seal | null;
+  /** True if some tab has a token function. */
+  readonly renews: boolean;
 }
 
-async function configured(options: OpenOptions): Promise<Configured> {
-  const text = options.token ?? keptToken(checkOptions(options, null).name);
+async function configured(options: OpenOptions, renews = false): Promise<Configured> {
+  const { name, fetchToken, user } = checkOptions(options, null);
+  const text = fetchToken ? undefined : (options.token ?? keptToken(name));
   // Loaded on demand: only a page with a token needs these 20 kB.
-  const seal = text === undefined ? null : await import('./seal.ts');
-  return { config: checkOptions(options, seal === null ? null : seal.tokenOf(text)), seal };
+  const seal = (text ?? fetchToken ?? user) === undefined && !renews ? null : await import('./seal.ts');
+  return {
+    config: checkOptions(options, seal === null || text === undefined ? null : seal.tokenOf(text)),
+    seal,
+    renews,
+  };
 }
 
-const dialOf = ({ config: { token }, seal }: Configured, self: () => SealSelf): DialOnce =>
-  seal === null || token === null ? dialInTheOpen : seal.sealedDial(dialSocket, token, self);
-
-function platformOf(current: Configured): Omit<Platform, 'storage'> {
-  const { config } = current;
+function platformOf(config: Config, seal: typeof Seal | null): Omit<Platform, 'storage'> {
   return {
     config,
     hash: sha256,
@@ -84,10 +102,13 @@ function platformOf(current: Configured): Omit<Platform, 'storage'> {
     memberParts: null,
     founding: undefined,
     spans: null,
+    destroy: async (...parts) => (await import('./seal.ts')).destroyStore(...parts),
+    signIn: seal === null ? undefined : (...parts) => new seal.SignIn(...parts),
     network: (parts) => {
       const { node } = parts;
       const self = (): SealSelf => ({ node: unhex(node.id), cluster: unhex(node.cluster ?? '') });
-      return new PageNetwork({ ...parts, dial: dialOf(current, self) });
+      const dial = seal && parts.signIn?.dialling((token) => seal.sealedDial(dialSocket, token, self));
+      return new PageNetwork({ ...parts, dial: dial ?? dialInTheOpen });
     },
     serve: async () => {
       throw notInBrowser('listening', 'Pages cannot accept connections.');

@@ -14,6 +14,7 @@ import { checkPresence } from '../node/checks.ts';
 import type { Config } from '../node/options.ts';
 import type { Replication, Write } from '../node/write.ts';
 import type { PresenceWord } from '../protocol/terms.ts';
+import type { DestroyOptions } from '../store/destroying.ts';
 import type { Inspector } from '../store/inspector.ts';
 import { latest } from '../store/latest.ts';
 import type {
@@ -33,6 +34,7 @@ import { notInBrowser } from './config.ts';
 import { until } from './following.ts';
 import { inspectorBy } from './inspector.ts';
 import { PageWatch } from './page-watch.ts';
+import type * as Seal from './seal.ts';
 import { type OpenStore, TabCoordinator } from './tab-coordinator.ts';
 
 /** The public members of `Store`. */
@@ -57,12 +59,18 @@ export class PageStore extends Handles<Write> implements Shown {
    * Resolves when the store can be read and written. Throws the same errors as opening a store. For `given`, see
    * `TabCoordinator`.
    */
-  static async begin(config: Config, openStore: OpenStore, given: string): Promise<PageStore> {
+  static async begin(
+    config: Config,
+    openStore: OpenStore,
+    given: string,
+    seal: typeof Seal | null,
+  ): Promise<PageStore> {
     const page = new PageStore(config, new TabCoordinator(config, openStore, given));
     try {
-      await page.#at.begin();
+      await page.#at.begin(seal);
       // All tabs share one set of interests, and the last tab to open sets it.
       if (page.#at.store === null && config.interests !== undefined) await page.hold(config.interests);
+      page.#at.opened();
       return page;
     } catch (error) {
       await page.close().catch(() => {});
@@ -81,6 +89,7 @@ export class PageStore extends Handles<Write> implements Shown {
       else at.store.share(data as PresenceWord);
     };
     at.hear = (word) => this.#hear(word);
+    at.shut = () => (this.#closing = this.close().catch(() => {}));
   }
 
   // ---------------------------------------------------------------- writing
@@ -219,6 +228,10 @@ export class PageStore extends Handles<Write> implements Shown {
     return this.#at.wherever((store, given) => store.ready(given), 'ready', options);
   }
 
+  renewToken(): Promise<void> {
+    return this.#at.renewToken();
+  }
+
   async leave(): Promise<void> {
     throw notInBrowser('leave()', 'It applies only to members. Use close().');
   }
@@ -325,6 +338,10 @@ export class PageStore extends Handles<Write> implements Shown {
     } finally {
       this.#words.close();
     }
+  }
+
+  async destroy(options: DestroyOptions = {}): Promise<void> {
+    return (await import('./seal.ts')).destroyPage(this.#at, this.#config.name, options);
   }
 
   [Symbol.asyncDispose](): Promise<void> {

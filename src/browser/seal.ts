@@ -1,4 +1,7 @@
-/** Link encryption (transport/seal.ts) for browsers. A page only dials, and authenticates with a token. */
+/**
+ * What only a page with a token needs: link encryption (transport/seal.ts), invitations, renewal and signing out. It is one file in
+ * the build, so a page that has opened its store can sign out while offline.
+ */
 import type { DialOnce } from '../transport/contract.ts';
 import * as dialer from '../transport/seal-dialer.ts';
 import type { SealSelf } from '../transport/seal-dialer.ts';
@@ -6,12 +9,18 @@ import { parseToken, type Token } from '../auth/token.ts';
 import { check } from '../node/checks.ts';
 import { browserPrimitives } from './primitives.ts';
 
+export { SignIn, userOf } from '../node/sign-in.ts';
+export { checkAllSent, destroyStore } from '../store/destroying.ts';
+export { destroyPage } from './erase.ts';
+export { invitedToken } from './invitation.ts';
+export { TokenRelay } from './token-relay.ts';
+
 /** Wraps `dial` for a `Mesh`, so that each connection authenticates with `token` and is encrypted. */
 export const sealedDial = (dial: DialOnce, token: Token, self: () => SealSelf): ReturnType<typeof dialer.sealedDial> =>
   dialer.sealedDial(dial, { primitives: browserPrimitives, credentials: { kind: 'leaf', token }, self });
 
 /** Parses the `token` option. Throws `InvalidOption` or `InvalidToken`. */
 export function tokenOf(text: unknown): Token {
-  check('token', '(hidden)', typeof text === 'string', 'a token');
+  check('token', '(hidden)', typeof text === 'string', 'a token or a function');
   return parseToken(text as string);
 }

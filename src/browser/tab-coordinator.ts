@@ -14,21 +14,22 @@ import { denied, isCleared } from '../storage/indexeddb/indexeddb-frames.ts';
 import { soon } from '../system/timers.ts';
 import { DURABLE } from '../node/group-commit.ts';
 import type { Node } from '../node/node.ts';
-import type { Config } from '../node/options.ts';
+import type { Config, TokenFunction } from '../node/options.ts';
 import type { PresenceWord } from '../protocol/terms.ts';
 import { Emitter } from '../store/emitter.ts';
 import type { Store, StoreEvents, StoreStatus, SyncedOptions } from '../store/store.ts';
 import type { WritingHost } from '../store/store-host.ts';
-import type { Observed, Observer } from '../store/observer.ts';
+import { type Observed, type Observer, showEmpty } from '../store/observer.ts';
 import type { Platform } from '../store/platform.ts';
 import { Watches } from '../store/watches.ts';
 import { Election } from './election.ts';
-import { Following, until } from './following.ts';
+import { Following, NOTHING, until } from './following.ts';
 import { Leading, memoryIn } from './leading.ts';
 import { Mirror, watchedIn } from './mirror.ts';
 import { closed, MovingHost } from './moving-host.ts';
 import { orderOf, OwnWrites } from './own-writes.ts';
 import { Rescue, rescued } from './rescue.ts';
+import type * as Seal from './seal.ts';
 import {
   type Channel,
   errorOf,
@@ -43,12 +44,14 @@ import {
 /** Opens the underlying store, which takes ownership of `storage`. */
 export type OpenStore = (
   storage: Storage,
-  parts: Pick<Platform, 'hosted' | 'memory'> &
+  parts: Pick<Platform, 'hosted' | 'memory' | 'signInChanged'> &
     Partial<Pick<Platform, 'warn'>> & {
       /** True if this page has already opened the store, here or through another tab. */
       readonly isOpen?: boolean;
       /** The latest connection options from any tab (see `TabCoordinator`). Defaults to this tab's own. */
       readonly given?: string;
+      /** Returns the function that fetches a token for all tabs. */
+      readonly relay?: (seal: typeof Seal) => TokenFunction;
     },
 ) => Promise<Store>;
 
@@ -71,6 +74,8 @@ export class TabCoordinator {
   readonly emitter = new Emitter<StoreEvents>();
   /** Called with each presence message that the store receives. */
   hear: (word: PresenceWord) => void = () => {};
+  /** Closes the page's store, because a tab destroys it. */
+  shut = (): void => {};
   readonly #config: Config;
   readonly #openStore: OpenStore;
   readonly #tab = Array.from(crypto.getRandomValues(new Uint8Array(6)), (byte) => (byte % 36).toString(36)).join('');
@@ -98,10 +103,16 @@ export class TabCoordinator {
   #failure: HearsayError | undefined;
   /** The latest connection options from any tab. Until `begin` finishes, they may not include this tab's own. */
   #given: string;
+  #relay: Seal.TokenRelay | undefined;
+  /** Whether the app knows that the user must sign in. It cannot listen before `open` has resolved. */
+  #isSignInTold = false;
+  #hasOpened = false;
+  /** True once `destroy` in any tab has cleared the disk. */
+  isErased = false;
 
   /**
-   * `given` holds the connection options: the `token` and `join` options of `open` as JSON, omitting those that this
-   * tab did not pass. All tabs share one set, and the last value passed wins.
+   * `given` holds the connection options: the `token`, `user` and `join` options of `open` as JSON, omitting those that
+   * this tab did not pass. A token function is `renews: true`, and its latest result is `token`. All tabs share one set, and the last value passed wins.
    */
   constructor(config: Config, openStore: OpenStore, given: string) {
     this.#given = given;
@@ -115,7 +126,7 @@ export class TabCoordinator {
       throw denied(name, 'BroadcastChannel', error);
     }
     this.#following = new Following(this.#tab, config.consistency, this.host.slot, (message) =>
-      this.#channel.send(message),
+      this.#channel.send({ ...message, birth: this.#elsewhere?.mirror.birth } as ToLeader),
     );
     this.#election = new Election({
       name,
@@ -141,16 +152,47 @@ export class TabCoordinator {
   }
 
   /** Resolves when the store can be read and written. Throws the same errors as opening a store. */
-  async begin(): Promise<void> {
+  async begin(seal: typeof Seal | null): Promise<void> {
     const given = this.#given;
+    const { user, token, fetchToken } = this.#config;
+    if (seal && fetchToken) this.#relayOf(seal);
     await this.#election.begin();
     await this.#moving;
     // Wait for the leader's status. If none arrives, this tab becomes the leader.
     while (!this.#hasBegun && this.#failure === undefined)
       await new Promise<void>((resolve) => (this.#heardStatus = resolve));
     if (this.#failure !== undefined) throw this.#failure;
+    seal?.userOf(
+      (this.host.slot.observed as Observed).engine.store,
+      JSON.parse(this.#given).user,
+      user,
+      token?.claims.user,
+    );
     // This also works if this tab has become the leader.
     await this.#following.ask('give', given);
+    // The user may have come back from a sign-in page.
+    if (fetchToken && this.#here === null && this.#status?.signIn?.isNeeded) await this.renewToken();
+  }
+
+  /** Call when `open` is about to resolve. */
+  opened(): void {
+    soon(() => {
+      this.#hasOpened = true;
+      this.#tellSignIn();
+    });
+  }
+
+  #relayOf(seal: typeof Seal): Seal.TokenRelay {
+    return (this.#relay ??= new seal.TokenRelay(this.#config.name, this.#tab, this.#config.fetchToken));
+  }
+
+  renewToken(): Promise<void> {
+    return this.wherever(async () => this.#renew(), 'renewToken', {}, this.#tab);
+  }
+
+  #renew(tab?: string, store = this.open()): Promise<void> {
+    if (this.#relay) this.#relay.preferred = tab;
+    return store.renewToken();
   }
 
   /** True once the store can be read and has a status. */
@@ -233,7 +275,7 @@ export class TabCoordinator {
     coming.send({ type: 'comes', leader });
     let storage: IndexedDbStorage;
     let store: Store;
-    let given: string;
+    let given = '';
     // Writes left by an earlier page are for the prefixes that it held. Apply them before this page sets its own.
     let isHoldingLater: boolean;
     try {
@@ -251,6 +293,12 @@ export class TabCoordinator {
       store = await this.#openStore(storage, {
         isOpen: this.#hasBegun || isHoldingLater,
         given,
+        relay: (seal) => this.#relayOf(seal).fetchToken,
+        signInChanged: (token) => {
+          // If the options have changed meanwhile, the store is about to be reopened with those.
+          if (token && given === this.#given) given = this.#given = merged(given, { token: token.text() });
+          this.#tellSignIn();
+        },
         memory: memoryIn(storage),
         hosted: (host, node) => Object.assign(made, { host, node }),
         warn: (error) => {
@@ -273,7 +321,12 @@ export class TabCoordinator {
     if (this.emitter.count('status') > 0) store.on('status', this.tellStatus);
     const own = (made.own = new OwnWrites(host, this.#config.consistency, this.#following.nextNumber));
     const parts = { name, tab: this.#tab, leader, own, store, host, node, storage, give: this.#give };
-    const leading = (made.leading = new Leading({ ...parts, given: () => this.#given }));
+    const leading = (made.leading = new Leading({
+      ...parts,
+      given: () => this.#given,
+      renew: (tab) => void this.#renew(tab, store).catch(() => {}),
+      abandon: () => this.abandon(),
+    }));
     this.#leader = leader;
     const before = this.#elsewhere;
     // This tab applies its own pending orders like those of any other tab. Until then, reads use the mirror.
@@ -318,7 +371,7 @@ export class TabCoordinator {
 
   /** Merges a tab's connection options. If they change anything, the store is reopened, here or in another tab. */
   readonly #give = (given: string): void => {
-    const all = JSON.stringify({ ...JSON.parse(this.#given), ...JSON.parse(given) });
+    const all = merged(this.#given, JSON.parse(given));
     if (all === this.#given) return;
     this.#given = all;
     this.#election.yield();
@@ -370,9 +423,18 @@ export class TabCoordinator {
   readonly tellStatus = (): void => {
     this.#heardStatus?.();
     if (this.emitter.count('status') > 0) this.emitter.emit('status', this.status());
+    this.#tellSignIn();
   };
 
+  #tellSignIn(): void {
+    if (!this.#hasOpened || this.host.isClosed) return;
+    const { signIn } = this.status();
+    if (signIn?.isNeeded && !this.#isSignInTold) soon(() => this.emitter.emitSafely('signInNeeded', signIn));
+    this.#isSignInTold = signIn?.isNeeded === true;
+  }
+
   #received(message: FromLeader): void {
+    if (message.type === 'destroy') return this.#destroyed(message.isErased);
     if (this.#failure !== undefined) return;
     const isOwn = message.leader.startsWith(this.#tab);
     if (message.type === 'free') {
@@ -407,12 +469,14 @@ export class TabCoordinator {
     elsewhere: Elsewhere,
     { leader, last, status, memberCount, given, applied }: FromLeader & { readonly type: 'leads' },
   ): void {
-    if (last > elsewhere.mirror.last) this.#catchUp(elsewhere);
+    // A new leader may have a new store, if the old one was deleted while this tab was frozen.
+    if (last > elsewhere.mirror.last || leader !== this.#leader) this.#catchUp(elsewhere);
     if (leader !== this.#leader) this.#following.repeat();
     this.#leader = leader;
     this.#status = status;
     this.#applied = applied?.get(this.#tab) ?? 0;
-    this.#given = given ?? this.#given;
+    // This tab's own message may predate a renewal.
+    if (!leader.startsWith(this.#tab)) this.#given = given ?? this.#given;
     this.#following.memberCount = memberCount;
     this.tellStatus();
   }
@@ -472,11 +536,44 @@ export class TabCoordinator {
     if (this.#failure !== undefined) throw this.#failure;
   }
 
+  // ---------------------------------------------------------------- destroying
+
+  /** Asks the leader to `abandon` the store. Throws `WritesUnsent`. */
+  abandonIfSent(): Promise<void> {
+    return this.wherever(() => (this.#here as Here).leading.destroy(), 'destroy');
+  }
+
+  /** Makes all tabs close and forget the store. Call it again, with `isErased`, once the disk is clear. */
+  abandon(isErased?: boolean): void {
+    const channel = leaderChannel(this.#config.name, () => {});
+    channel.send({ type: 'destroy', leader: this.#tab, isErased });
+    channel.close();
+    this.#destroyed(isErased);
+  }
+
+  #destroyed(isErased?: boolean): void {
+    const { slot } = this.host;
+    if (!slot.isDestroyed) {
+      this.shut();
+      // No later failure is reported, and the store does not move.
+      this.#following.end((this.#failure ??= closed()));
+      this.#here?.leading.taken();
+      this.#here?.leading.end();
+      showEmpty(slot);
+      this.#heardStatus?.();
+    }
+    if (!isErased || this.isErased) return;
+    this.isErased = true;
+    this.#channel.close();
+    this.emitter.emitSafely('destroyed');
+  }
+
   // ---------------------------------------------------------------- status and closing
 
   status(): StoreStatus {
     if (this.#here !== null) return this.#here.store.status();
     if (this.#status === undefined) throw this.#failure ?? closed();
+    if (this.host.slot.isDestroyed) return { ...this.#status, state: 'closed' };
     const failure = this.#failure === undefined ? null : { code: this.#failure.code, message: this.#failure.message };
     const state = this.#isOver ? 'closed' : failure === null ? 'open' : 'failed';
     const { leaf, sync } = this.#status;
@@ -529,10 +626,20 @@ export class TabCoordinator {
       this.#elsewhere = null;
       this.host.current = undefined;
       this.#election.end();
-      this.#channel.close();
+      this.#relay?.close();
+      if (this.host.slot.isDestroyed) {
+        // Let go of the data and the token. The channel stays open until the disk is clear.
+        this.#status = store?.status() ?? this.#status;
+        this.#here = null;
+        this.#own = undefined;
+        this.#given = '{}';
+        this.#following.changed(NOTHING);
+      } else this.#channel.close();
     }
   }
 }
+
+const merged = (given: string, more: object): string => JSON.stringify({ ...JSON.parse(given), ...more });
 
 /**
  * Browsers fire these events when a tab is frozen or resumed, before it unloads, and when it is hidden or shown. The

@@ -10,6 +10,7 @@
 import { HearsayError } from '../../crdts/error.ts';
 import type { Dot } from '../../crdts/dot.ts';
 import type { Path } from '../../crdts/path.ts';
+import type { Birth } from '../storage/indexeddb/indexeddb-frames.ts';
 import type { Frame } from '../storage/indexeddb/rolling-log.ts';
 import type { Level } from '../quorum/levels.ts';
 import type { StoreStatus } from '../store/store.ts';
@@ -44,7 +45,8 @@ export type Question = { readonly id: number; readonly method: string; readonly 
 
 export type ToLeader = { readonly tab: string } & (
   | { readonly type: 'who' }
-  | { readonly type: 'write'; readonly orders: readonly Order[] }
+  /** `birth` identifies the store that the writes are for. Earlier versions omit it. */
+  | { readonly type: 'write'; readonly orders: readonly Order[]; readonly birth?: Birth | undefined }
   | { readonly type: 'ask'; readonly question: Question }
   /**
    * `keepsMark` is true if a copy of the tab's writes may still be found (rescue.ts), so its progress mark must stay.
@@ -78,6 +80,8 @@ export type FromLeader = {
       /** As in `done`: the frame that the calling tab must have read before it continues. */
       readonly last?: number;
     }
+  /** From any tab: all must close and forget the store. It is sent again, with `isErased`, once the disk is clear. */
+  | { readonly type: 'destroy'; readonly isErased?: boolean | undefined }
   /** The leader resigns. A `failure` of the store applies to all tabs. */
   | { readonly type: 'free'; readonly failure: Told | undefined }
 );

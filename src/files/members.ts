@@ -32,6 +32,8 @@ export class Members {
   readonly #channels = new Map<string, Channel>();
   /** The member that last transferred a chunk. An interrupted upload resumes only there. */
   #preferred: string | undefined;
+  /** The token with which the channels were opened. */
+  #tokenId: string | null | undefined;
 
   constructor(store: Store, access: FileAccess) {
     this.#store = store;
@@ -91,9 +93,12 @@ export class Members {
   }
 
   #channelTo({ node, url }: Route): Channel {
+    const self = this.#store.status();
+    // A connection keeps the rights and the expiry of the token that opened it.
+    if (self.signIn?.tokenId !== this.#tokenId) this.close('The token was renewed.');
+    this.#tokenId = self.signIn?.tokenId;
     const known = this.#channels.get(node);
     if (known !== undefined) return known;
-    const self = this.#store.status();
     const dial = this.#access.dial as NonNullable<FileAccess['dial']>;
     const channel = new Channel({
       node,
@@ -106,8 +111,8 @@ export class Members {
     return channel;
   }
 
-  close(): void {
-    for (const channel of this.#channels.values()) channel.close('The store is closed.');
+  close(reason = 'The store is closed.'): void {
+    for (const channel of this.#channels.values()) channel.close(reason);
   }
 }
 

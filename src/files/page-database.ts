@@ -34,9 +34,12 @@ export class PageDatabase {
   readonly #name: string;
   #opened: Promise<IDBDatabase> | undefined;
   #isClosed = false;
+  #hasOpened = false;
 
   constructor(store: string) {
     this.#name = databaseNameOf(store);
+    // The connection of a frozen tab would block `destroy` in another.
+    globalThis.addEventListener?.('freeze', this.#disconnect, true);
   }
 
   /**
@@ -62,23 +65,27 @@ export class PageDatabase {
   async #open(): Promise<IDBDatabase> {
     const request = indexedDB.open(this.#name, 1);
     request.onupgradeneeded = () => {
+      // `destroy` has removed the database. Do not bring it back.
+      if (this.#isClosed || this.#hasOpened) return request.transaction?.abort();
       for (const table of TABLES)
         request.result.createObjectStore(table, table === 'blocks' ? {} : { keyPath: 'name' });
     };
     const database = await resultOf<IDBDatabase>(request);
+    this.#hasOpened = true;
     // Never block a tab that deletes or upgrades the database.
     database.onversionchange = () => this.#disconnect();
     return database;
   }
 
-  #disconnect(): void {
+  readonly #disconnect = (): void => {
     this.#opened?.then((database) => database.close()).catch(() => {});
     this.#opened = undefined;
-  }
+  };
 
   /** Transactions that have begun still commit. */
   close(): void {
     this.#isClosed = true;
+    globalThis.removeEventListener?.('freeze', this.#disconnect, true);
     this.#disconnect();
   }
 }

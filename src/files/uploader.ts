@@ -54,6 +54,10 @@ export class Uploader {
     this.#parts = parts;
     this.#channel = new BroadcastChannel(parts.channel);
     this.#channel.onmessage = () => void this.reload().catch(() => {});
+    parts.store.on('destroyed', () => {
+      this.#all = [];
+      this.#show();
+    });
     parts.closed.addEventListener('abort', () => {
       clearInterval(this.#timer);
       this.#channel.close();

@@ -18,6 +18,7 @@ import type { Store } from '../store/store.ts';
 import type { WritingHost } from '../store/store-host.ts';
 import { idle, type Timer } from '../system/timers.ts';
 import { ConsistentView, type Records } from './consistent-view.ts';
+import { reportErrors } from './live.ts';
 import { hook } from './record-hooks.ts';
 
 /** `paths` is null if any path may have changed. It is empty if only `isLoading` or `isSettled` has. */
@@ -113,6 +114,10 @@ export class Source implements Observer {
     return isSettled;
   }
 
+  get isDestroyed(): boolean {
+    return this.#host.slot?.isDestroyed === true;
+  }
+
   /** True during a local write or batch. Reads then show its edits. A step reports their paths, even if the batch fails. */
   get isWriting(): boolean {
     return this.#before !== null;
@@ -198,6 +203,14 @@ export class Source implements Observer {
     if (edits.some(({ path }) => this.#view.hasImage(path))) this.#view.reset();
     for (const { path } of edits) this.#unreported?.push(path);
     this.#schedule();
+  }
+
+  destroyed(): void {
+    this.#close();
+    this.#hooked = undefined;
+    this.#unreported = [];
+    this.#view.reset();
+    for (const listener of [...this.#stepListeners]) reportErrors(() => listener(null));
   }
 
   #rehook(): void {

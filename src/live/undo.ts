@@ -186,6 +186,7 @@ export class UndoHistory {
 
   /** Checks the traces early, so that they notice a change that leaves no sign, such as an add and a later remove. */
   #changed(paths: readonly Path[] | null): void {
+    if (this.#source.isDestroyed) return this.close();
     if (this.#traces.size === 0 || this.#source.isWriting) return;
     const nowMs = this.#host.nowMs();
     for (const path of paths ?? this.#traces.keys()) this.#traces.get(path)?.check(this.#host.entries(path), nowMs);

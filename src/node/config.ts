@@ -68,7 +68,7 @@ function checkNetwork(
   const { key, token, swarm, addresses } = options;
   const discovery = checkDiscovery(options.discovery ?? 'none');
   check('key', '(hidden)', key === undefined || typeof key === 'string' || key instanceof ClusterKey, 'a cluster key');
-  check('token', '(hidden)', token === undefined || typeof token === 'string', 'a token');
+  check('token', '(hidden)', ['undefined', 'string', 'function'].includes(typeof token), 'a token or a function');
   check(
     'key',
     '(hidden)',
@@ -103,7 +103,7 @@ function checkNetwork(
   return {
     listen,
     key: typeof key === 'string' ? parseKey(key) : (key ?? null),
-    token: token === undefined ? null : parseToken(token),
+    token: typeof token === 'string' ? parseToken(token) : null,
     discovery,
     swarm: swarm === undefined ? null : checkSwarm(swarm),
     addresses: addresses?.map((address) => checkUrl('addresses', address)) ?? null,

@@ -362,7 +362,9 @@ export class Mesh {
   #missed({ targets, url }: Attempt, reason: string, code?: string): void {
     const known = [...targets].find(({ node }) => node !== null);
     this.#options.attemptFailed?.({ node: known?.node ?? null, url, reason });
-    for (const target of targets) this.#tryNext(target, reason, code);
+    // An address that a member advertises may be another origin than the one that the page joined.
+    const isExpected = code === 'OriginForbidden' && !this.#joins.has(url);
+    for (const target of targets) this.#tryNext(target, reason, isExpected ? undefined : code);
   }
 
   /** After an address fails, tries the next one. After the last one, backs off. */

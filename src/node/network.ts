@@ -4,6 +4,7 @@ import type { MeshStatus } from './mesh.ts';
 import type { DiscoveryStatus } from '../discovery/contract.ts';
 import type { Node } from './node.ts';
 import type { Config } from './options.ts';
+import type { SignIn } from './sign-in.ts';
 
 export interface PeersStatus extends MeshStatus {
   /** Failed authentication handshakes, by reason. Null without a cluster key. */
@@ -17,6 +18,8 @@ export interface PeersStatus extends MeshStatus {
 export interface NetworkOptions {
   readonly config: Config;
   readonly node: Node;
+  /** Undefined without the options `token` and `user`. */
+  readonly signIn?: SignIn | undefined;
   /** Called when a node of another cluster is seen on the LAN. */
   readonly stranger: (sighting: Sighting) => void;
 }
@@ -32,6 +35,8 @@ export interface Network {
   start(): void;
   /** Stays connected to whichever node answers at `url`. Throws `InvalidUrl`, `TooManyPeers`. */
   join(url: string): void;
+  /** Dials every missing node without waiting for its backoff. */
+  redial(): void;
   /** Call when the membership table changes. */
   membersChanged(): void;
   /** Call when a peer's liveness state changes. */

@@ -423,6 +423,14 @@ export class Node {
     this.#run(() => {});
   }
 
+  /** Stores a key of the node's own state with the next commit. */
+  keep(key: string, value: Uint8Array): void {
+    this.#run(() => {
+      this.#commits.begin();
+      this.#storage.put(key, value);
+    });
+  }
+
   /** See `ReplicaCore.setAway`. */
   setAway(isAway: boolean): void {
     this.#run(() => this.#replica.setAway(isAway, now()));

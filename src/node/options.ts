@@ -65,8 +65,17 @@ export interface OpenOptions {
    * none; links are unencrypted.
    */
   readonly key?: string | ClusterKey | undefined;
-  /** Leaves only: the `ht1_…` token with which this leaf authenticates to members that have a cluster key. */
-  readonly token?: string | undefined;
+  /**
+   * Leaves only: the token with which this leaf authenticates to members that have a cluster key, or a function that
+   * fetches one. `open` does not wait for the function.
+   */
+  readonly token?: string | TokenFunction | undefined;
+  /**
+   * Leaves only: the user who is signed in, as in the token's claim `user`. A store belongs to the first user that this
+   * option or a token names, and throws `UserMismatch` for any other. Pass it with a token function: `open` has no
+   * token to check then.
+   */
+  readonly user?: string | undefined;
   /**
    * Peer discovery on the local network, by multicast DNS. Requires `key` and `listen`.
    * - `none` (default): no discovery.
@@ -115,6 +124,13 @@ export interface OpenOptions {
    */
   readonly detector?: PaceName | Partial<DetectorOptions> | undefined;
 }
+
+/**
+ * Returns a new token, or null if the user must sign in. It is called after `open`, before the token expires, and when
+ * a member refuses the token. If it throws or takes over 30 s, it is called again with backoff. After null, it is not
+ * called until `store.renewToken()`.
+ */
+export type TokenFunction = () => string | null | PromiseLike<string | null>;
 
 export interface JournalOptions {
   readonly entries: number;
@@ -169,6 +185,8 @@ export interface Config {
   readonly listen: ListenConfig | null;
   readonly key: ClusterKey | null;
   readonly token: Token | null;
+  readonly fetchToken: TokenFunction | undefined;
+  readonly user: string | undefined;
   /** Null if discovery is off. `port` defaults to the multicast DNS port. */
   readonly discovery: { readonly port?: number | undefined } | null;
   readonly swarm: SwarmOptions | null;
@@ -204,6 +222,7 @@ const OPTION_NAMES: readonly string[] = [
   'listen',
   'key',
   'token',
+  'user',
   'discovery',
   'swarm',
   'addresses',
@@ -218,6 +237,8 @@ const OPTION_NAMES: readonly string[] = [
 ] satisfies (keyof OpenOptions)[];
 
 type Shared =
+  | 'fetchToken'
+  | 'user'
   | 'interests'
   | 'cluster'
   | 'join'
@@ -238,7 +259,8 @@ export function checkOptionNames(options: OpenOptions): void {
 
 /** Validates the options that all platforms share. Throws `InvalidOption`. */
 export function checkShared(options: OpenOptions, role: Role): Pick<Config, Shared> {
-  const { interests, cluster, logger, alone, rejoin = false, w, r, journal } = options;
+  const { interests, cluster, logger, alone, rejoin = false, w, r, journal, token, user } = options;
+  check('user', user, user === undefined || (isText(user) && role === 'leaf'), "a leaf's user id");
   if (interests !== undefined) {
     checkPrefixes('interests', interests, role);
   }
@@ -254,6 +276,8 @@ export function checkShared(options: OpenOptions, role: Role): Pick<Config, Shar
   const detector = detectorOptions(options.detector ?? (typeof options.pace === 'string' ? options.pace : 'lan'));
   checkSilence(pace, detector);
   return {
+    fetchToken: typeof token === 'function' ? token : undefined,
+    user,
     interests,
     cluster,
     join: checkJoin(options.join ?? []),

@@ -99,15 +99,14 @@ export class Peers implements Network {
   }
 
   #dial(): DialOnce {
-    const { key, token } = this.#config;
-    if (key === null && token === null) {
-      return (url, opened, failed) => dialSocket(url, (connection) => opened(unsealed(connection)), failed);
-    }
-    const credentials =
-      token === null
-        ? ({ kind: 'member', key: key as NonNullable<typeof key> } as const)
-        : ({ kind: 'leaf', token } as const);
-    return sealedDial(dialSocket, { credentials, self: () => this.#self() });
+    const { key } = this.#config;
+    const self = (): SealSelf => this.#self();
+    if (key !== null) return sealedDial(dialSocket, { credentials: { kind: 'member', key }, self });
+    return (
+      this.#options.signIn?.dialling((token) =>
+        sealedDial(dialSocket, { credentials: { kind: 'leaf', token }, self }),
+      ) ?? ((url, opened, failed) => dialSocket(url, (connection) => opened(unsealed(connection)), failed))
+    );
   }
 
   // ---------------------------------------------------------------- connections
@@ -138,6 +137,10 @@ export class Peers implements Network {
 
   join(url: string): void {
     this.#mesh.join(url);
+  }
+
+  redial(): void {
+    this.#mesh.kickAll();
   }
 
   membersChanged(): void {

@@ -1,4 +1,5 @@
 /** Sets up files for a store on Node. A member stores, serves and frees contents. A leaf dials members for them. */
+import type { Token } from '../auth/token.ts';
 import { FileContents } from '../node/file-contents.ts';
 import { FileServer } from '../node/file-server.ts';
 import { FileSweeper } from '../node/file-sweeper.ts';
@@ -14,7 +15,7 @@ import type { ObserverSlot } from './observer.ts';
 export function startFiles(slot: ObserverSlot, node: Node, config: Config): FileServer | null {
   const { role, key, pace, logger } = config;
   if (role === 'leaf') {
-    slot.files = { dial: async (self) => dialAs(config, self) };
+    slot.files = { dial: async (self) => dialAs(slot.signIn?.token ?? null, self) };
     return null;
   }
   const contents = new FileContents(node);
@@ -28,9 +29,8 @@ export function startFiles(slot: ObserverSlot, node: Node, config: Config): File
   return server;
 }
 
-function dialAs({ key, token }: Config, self: () => SealSelf): DialOnce {
-  if (token !== null) return sealedDial(dialWebSocket, { credentials: { kind: 'leaf', token }, self });
-  return key === null ? dialWebSocket : sealedDial(dialWebSocket, { credentials: { kind: 'member', key }, self });
+function dialAs(token: Token | null, self: () => SealSelf): DialOnce {
+  return token === null ? dialWebSocket : sealedDial(dialWebSocket, { credentials: { kind: 'leaf', token }, self });
 }
 
 /** Whether the URL of a WebSocket request asks for a file connection. */

@@ -5,6 +5,7 @@
 import type { Edit, Engine } from '../../crdts/engine.ts';
 import type { Path } from '../../crdts/path.ts';
 import type { Key } from '../../crdts/store.ts';
+import type { SignIn } from '../node/sign-in.ts';
 import type { Write } from '../node/write.ts';
 import type { FileAccess } from './file-access.ts';
 
@@ -15,6 +16,8 @@ export interface Observer {
   pathsChanged(paths: readonly Path[] | null): void;
   /** Called in a follower tab when reads stop showing these edits, although the store may not have applied them. */
   withdrawn?(edits: readonly Edit[]): void;
+  /** Called when the store has been destroyed and reads as empty. */
+  destroyed?(): void;
 }
 
 /** What reads come from: the replica, or the mirror in a follower tab. */
@@ -38,6 +41,9 @@ export interface ObserverSlot {
   /** In a page: the latest connection options from any tab, as JSON. */
   given?: () => string;
   observed?: Observed | undefined;
+  signIn?: SignIn | undefined;
+  /** If true, every read finds nothing. */
+  isDestroyed?: boolean;
 }
 
 /** The global under which `hearsay/live` registers. It is not an import, because a page has the two in separate bundles. */
@@ -47,6 +53,13 @@ export const OPENED = Symbol.for('hearsay.live');
 export function opened<Store extends object>(store: Store): Store {
   (globalThis as { [OPENED]?: (store: Store) => void })[OPENED]?.(store);
   return store;
+}
+
+/** Makes handles and live values read as empty. */
+export function showEmpty(slot: ObserverSlot): void {
+  slot.isDestroyed = true;
+  slot.observer?.destroyed?.();
+  slot.observed = undefined;
 }
 
 export const observed = ({ observer }: ObserverSlot, what: readonly Edit[] | Path | null, run: () => Write): Write =>

@@ -1,5 +1,6 @@
 /** Opens a store on Node, with disk storage and networking. */
 import { randomBytes } from 'node:crypto';
+import { resolve } from 'node:path';
 import { HearsayError } from '../../crdts/error.ts';
 import { savedName } from '../cluster/identity.ts';
 import { backupOf } from '../backup/backup.ts';
@@ -8,6 +9,7 @@ import { sha256 } from '../system/hash.ts';
 import { prometheusExporter } from '../telemetry/prometheus.ts';
 import { openSpans } from '../telemetry/spans.ts';
 import type { Storage } from '../storage/contract.ts';
+import { eraseLmdb } from '../storage/lmdb/erase.ts';
 import { openLmdb } from '../storage/lmdb/lmdb.ts';
 import { memoryStorage } from '../storage/memory.ts';
 import { derive } from '../auth/key.ts';
@@ -17,8 +19,10 @@ import { checkOptions } from '../node/config.ts';
 import type { FileServer } from '../node/file-server.ts';
 import type { Config, OpenOptions } from '../node/options.ts';
 import { Peers } from '../node/peers.ts';
+import { SignIn } from '../node/sign-in.ts';
 import { hex } from '../protocol/terms.ts';
 import { memberParts } from '../replica/member-parts.ts';
+import { destroyStore } from './destroying.ts';
 import { Inspector } from './inspector.ts';
 import { asksForFiles, startFiles } from './node-files.ts';
 import { observe } from './observation.ts';
@@ -34,12 +38,14 @@ import { Store } from './store.ts';
  * - options: `InvalidOption`, or `NotPermitted` if the token does not cover `interests`;
  * - disk: `StorageLocked`, `DirectoryNotWritable`, `StorageFull`, `StorageTorn`, `FormatForeign`, `FormatTooNew`,
  *   `StorageUnavailable`, `StorageFailed`;
- * - conflict with the existing store: `ClusterMismatch`, `RoleChanged`, `InterestsChanged`;
+ * - conflict with the existing store: `ClusterMismatch`, `RoleChanged`, `InterestsChanged`, `UserMismatch`;
  * - listening: `PortInUse`, `PortForbidden`, `AddressUnavailable`.
  */
 export async function open(options: OpenOptions): Promise<Store> {
   const config = checkOptions(options);
   const { key, listen, dir } = config;
+  // The working directory may change before `destroy`.
+  const home = dir === null ? null : resolve(dir);
   const spans = await openSpans();
   const storage = await openStorage(config);
   let peers: Peers | undefined;
@@ -52,6 +58,8 @@ export async function open(options: OpenOptions): Promise<Store> {
     memberParts,
     founding: key === null ? undefined : hex(derive(key.sealPsk, 'hearsay cluster 1', 16)),
     spans,
+    signIn: (options.token ?? options.user) === undefined ? undefined : (...parts) => new SignIn(...parts),
+    destroy: (parts, given) => destroyStore(parts, given, home === null ? undefined : () => eraseLmdb(home)),
     hosted: ({ slot = {} }, node) => (files = startFiles(slot, node, config)),
     network: (parts) => (peers = new Peers(parts)),
     serve: (parts) => {

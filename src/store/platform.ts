@@ -14,7 +14,9 @@ import type { Network, NetworkOptions } from '../node/network.ts';
 import type { Node } from '../node/node.ts';
 import type { MemberParts } from '../replica/member-parts.ts';
 import type { Config } from '../node/options.ts';
+import type { SignIn } from '../node/sign-in.ts';
 import type { WaitOptions } from '../node/waiters.ts';
+import type { DestroyOptions, DestroyParts } from './destroying.ts';
 import type { Inspector, InspectorHost } from './inspector.ts';
 import type { Observable } from './observation.ts';
 import type { WritingHost } from './store-host.ts';
@@ -68,6 +70,11 @@ export interface Platform {
   readonly founding: string | undefined;
   /** Null if tracing is off. */
   readonly spans: Spans | null;
+  /** Holds the token. Undefined without the options `token` and `user`. Throws `UserMismatch`. */
+  readonly signIn?: ((config: Config, storage: Storage) => SignIn) | undefined;
+  /** Called when `status().signIn` may have changed. `renewed` is set once the token function has supplied a token. */
+  readonly signInChanged?: ((renewed: Token | null) => void) | undefined;
+  readonly destroy: (parts: DestroyParts, options: DestroyOptions) => Promise<void>;
   /** Keeps the store connected. */
   readonly network: (options: NetworkOptions) => Network;
   /** Listens as configured by `config.listen`, which must not be null. */

@@ -90,7 +90,7 @@ export class StoreHost implements Host<Write> {
   }
 
   #read(path: Path): readonly Entry[] {
-    return this.#removed.shown(path, this.#engine.read(path));
+    return this.slot.isDestroyed ? [] : this.#removed.shown(path, this.#engine.read(path));
   }
 
   scan(start: Path, end: Path, reverse = false): Iterable<readonly [Path, readonly Entry[]]> {
@@ -99,6 +99,7 @@ export class StoreHost implements Host<Write> {
   }
 
   *#rows(start: Path, end: Path, reverse: boolean): Generator<readonly [Path, readonly Entry[]]> {
+    if (this.slot.isDestroyed) return;
     for (const [path, row] of this.#engine.rows(start, end, reverse)) yield [path, this.#removed.shown(path, row)];
   }
 
@@ -109,6 +110,7 @@ export class StoreHost implements Host<Write> {
   }
 
   get lists(): Lists | undefined {
+    if (this.slot.isDestroyed) return undefined;
     return this.#drafting.draft === null ? this.#engine.lists : this.#drafting.draft.lists;
   }
 

@@ -18,6 +18,7 @@ import { checkPrefixes, type Config } from '../node/options.ts';
 import { type ExportedItem, exportedItems, type ImportResult, importItems } from '../backup/export.ts';
 import type { Snapshot, Storage } from '../storage/contract.ts';
 import type { Sighting } from '../discovery/contract.ts';
+import type { DestroyOptions } from './destroying.ts';
 import { Emitter } from './emitter.ts';
 import type { Inspector } from './inspector.ts';
 import type { Network, PeersStatus } from '../node/network.ts';
@@ -31,6 +32,7 @@ import type { IssueOptions } from '../auth/issuer.ts';
 import type { ListedToken } from '../cluster/tokens.ts';
 import type { Invitation } from '../auth/invitation.ts';
 import { checkScope, type Scope } from '../node/scope.ts';
+import type { SignIn, SignInStatus } from '../node/sign-in.ts';
 import { latest } from './latest.ts';
 import { Sessions } from './sessions.ts';
 import { type LeafStatus, Standing } from './standing.ts';
@@ -53,6 +55,10 @@ export interface StoreEvents {
   left: [];
   /** The store is about to close. This is the last chance to write. */
   closing: [];
+  /** `status().signIn.isNeeded` has become true. Emitted in every tab. */
+  signInNeeded: [status: SignInStatus];
+  /** `destroy()` has removed the data. Emitted in every tab. The store is closed and reads as empty. */
+  destroyed: [];
   /** `flush()`, `synced()`, a backup or an export begins. Open documents write their buffered changes, so that the call covers them. */
   flushing: [];
   /** `synced()`, `refresh()` or `session()` is about to resolve. Open documents apply the changes that have arrived. */
@@ -84,6 +90,8 @@ export interface StoreStatus extends Omit<ReplicaStatus, 'sync'> {
   readonly peers: PeersStatus;
   /** Leaves only: how much of the local data is on members, and when the leaf went offline. */
   readonly leaf?: LeafStatus;
+  /** Only with the option `token` or `user`: the current token, and whether the user must sign in. */
+  readonly signIn?: SignInStatus;
   /** The number of connections refused at the port, by reason. */
   readonly refused: Readonly<Partial<Record<PortRefusal, number>>>;
 }
@@ -162,6 +170,7 @@ export class Store extends Handles<Write> {
   readonly #sessions: Sessions;
   readonly #peers: Network;
   readonly #standing: Standing;
+  readonly #signIn: SignIn | undefined;
   readonly #export: () => Promise<string>;
   readonly #interests: () => Prefixes;
   /** Also woken when the store closes or fails. */
@@ -194,7 +203,8 @@ export class Store extends Handles<Write> {
 
   private constructor(platform: Platform) {
     const { config, storage, hash, randomBytes, memberParts, founding, spans } = platform;
-    const { name, role, interests, cluster, token, pace, detector, journal, logger } = config;
+    const { name, role, interests, cluster, pace, detector, journal, logger } = config;
+    const signIn = platform.signIn?.(config, storage);
     const replica = new Replica({
       store: storage,
       hash,
@@ -208,7 +218,7 @@ export class Store extends Handles<Write> {
       interests,
       cluster,
       founding,
-      grant: token?.claims,
+      grant: signIn?.claims,
       pace,
       detector,
       journal: journal ?? undefined,
@@ -234,6 +244,7 @@ export class Store extends Handles<Write> {
     const host = new StoreHost(node, replica, config.consistency);
     super(host);
     host.slot.store = this;
+    host.slot.signIn = this.#signIn = signIn;
     platform.hosted?.(host, node);
     this.#platform = platform;
     this.#config = config;
@@ -262,6 +273,7 @@ export class Store extends Handles<Write> {
     this.#peers = platform.network({
       config,
       node,
+      signIn,
       stranger: (sighting) => this.#emitter.emit('stranger', sighting),
     });
     this.#standing = new Standing(config, node, platform.memory);
@@ -275,6 +287,14 @@ export class Store extends Handles<Write> {
     if (rejoin) this.#node.change((replica, at) => replica.rejoin(at));
     if (this.#standing.isAlone) this.#node.change((replica, at) => replica.standAlone(at));
     this.#node.change((replica, at) => replica.nameClock(at));
+    this.#signIn?.start(this.#node, {
+      changed: (needed, renewed) => {
+        this.#platform.signInChanged?.(renewed);
+        this.#emitter.emitSafely('status', this.status());
+        if (needed) this.#emitter.emitSafely('signInNeeded', needed);
+      },
+      redial: () => this.#peers.redial(),
+    });
     this.#peers.start();
     await this.#node.flush();
     if (where !== null) {
@@ -555,6 +575,16 @@ export class Store extends Handles<Write> {
     await this.#standing.ready(options);
   }
 
+  /**
+   * Calls the token function again at once. Call it after the user has signed in, or when the user's rights have
+   * changed. It does not wait for the token; `status().signIn` shows the result. Does nothing without a token function.
+   * Throws `StorageClosed`.
+   */
+  async renewToken(): Promise<void> {
+    this.#refuseWhenOver();
+    this.#signIn?.renew();
+  }
+
   /** Called after each turn of the event loop in which something happened. */
   #moved(): void {
     const isNews = this.#standing.moved(this.#emitter.count('status') > 0);
@@ -662,6 +692,7 @@ export class Store extends Handles<Write> {
     return {
       ...this.#standing.status(),
       ...(this.#config.role === 'leaf' && { leaf: this.#standing.leaf() }),
+      ...(this.#signIn && { signIn: this.#signIn.status }),
       state,
       failure: failure === undefined ? null : { code: failure.code, message: failure.message },
       storage: { kind, dir: this.#config.dir, pendingBytes },
@@ -763,6 +794,7 @@ export class Store extends Handles<Write> {
   /** Stops dialling and ends all watches and waits. */
   #stop(error: HearsayError | null): void {
     void this.#peers.stop();
+    this.#signIn?.stop();
     for (const wake of [...this.#statusWatchers]) wake();
     this.#watches.end(error);
     this.#standing.end(error ?? closed());
@@ -790,6 +822,24 @@ export class Store extends Handles<Write> {
     } finally {
       await this.#node.close().finally(() => this.#served?.sync.close());
     }
+  }
+
+  /**
+   * Leaves only: closes the store and removes its data from the disk and from the memory of every tab. Use it when the
+   * user signs out. Afterwards, handles and live values read as empty. Members keep their copies.
+   *
+   * Throws `WritesUnsent`, and changes nothing, while a write or a file is on no member, unless `isForced` is set. Also
+   * throws `InvalidOption` for a member or a `Storage` of your own, `StorageClosed` after `close`, and `StorageFailed`;
+   * after that error, call it again.
+   */
+  async destroy(options: DestroyOptions = {}): Promise<void> {
+    this.#emitter.emitSafely('flushing');
+    const shut = (): Promise<void> => (this.#closing = this.close().catch(() => {}));
+    const erased = (): void => this.#emitter.emitSafely('destroyed');
+    await this.#platform.destroy(
+      { config: this.#config, node: this.#node, slot: this.#host.slot, shut, erased },
+      options,
+    );
   }
 
   /** Calls `close`. Supports `await using`. */

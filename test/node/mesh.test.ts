@@ -562,6 +562,17 @@ describe('redialling', () => {
     expect(world.target(null)?.lastError).toBe('ClusterMismatch: so it is');
   });
 
+  test('a forbidden origin is a refusal at a join URL, but not at an address that a member advertises', () => {
+    const world = new World({ role: 'leaf' });
+    for (const url of ['fake:joined', 'fake:advertised']) world.places.set(url, { closes: 'OriginForbidden' });
+    world.mesh.join('fake:joined');
+    world.mesh.setMembers([{ node: '9', addresses: ['fake:advertised'] }]);
+    world.timers.advance(LAN);
+    const reason = 'OriginForbidden: so it is';
+    expect(world.target(null)?.refusal).toBe(reason);
+    expect(world.target('9')).toMatchObject({ lastError: reason, refusal: null });
+  });
+
   test('a refusal that stays is told of once, until there was a link', () => {
     const refusals: Refusal[] = [];
     const world = new World({ refused: (refusal) => refusals.push(refusal) });

@@ -73,6 +73,7 @@ test('a node tells where it can be reached however far its disk is behind', asyn
       serve: unused,
       inspector: (host) => new Inspector(host),
       backup: unused,
+      destroy: unused,
     },
     ...{ createToken: unused, exporter: () => unused, warn: unused, hosted: (_, hosted) => (node = hosted) },
   });

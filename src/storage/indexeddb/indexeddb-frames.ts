@@ -200,6 +200,8 @@ export class Database {
         // The transaction has ended, but its event has not fired yet.
       }
     }
+    // The connection would block a tab that deletes the database.
+    this.#disconnect();
   };
 
   readonly #onResume = (): void => {
@@ -231,12 +233,17 @@ export class Database {
 
   async #connect(): Promise<IDBDatabase> {
     const request = indexedDB.open(`hearsay: ${this.#options.name}`, DATABASE_VERSION);
+    let isGone = false;
     request.onupgradeneeded = ({ oldVersion }) => {
       if (oldVersion > 0) return;
+      // The store was deleted. Do not leave an empty one in its place.
+      if ((isGone = this.#birth !== undefined)) return request.transaction?.abort();
       request.result.createObjectStore(FRAMES);
       request.result.createObjectStore(OWNER).put(randomName(), BIRTH);
     };
-    const connection = await answered(request);
+    const connection = await answered(request).catch((error: unknown) => {
+      throw isGone ? cleared(this.#options.name) : error;
+    });
     this.#hasConnected = true;
     const forget = (): void => {
       if (this.#connection === connection) this.#connection = null;
@@ -321,7 +328,7 @@ function takenOver(name: string): HearsayError {
   return new HearsayError('StorageLocked', text, { name });
 }
 
-function answered<Result>(request: IDBRequest<Result>): Promise<Result> {
+export function answered<Result>(request: IDBRequest<Result>): Promise<Result> {
   return new Promise((resolve, reject) => {
     request.onsuccess = () => resolve(request.result);
     request.onerror = () => reject(request.error as DOMException);

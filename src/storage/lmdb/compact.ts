@@ -25,7 +25,7 @@ import { isSound } from '../integrity/soundness.ts';
 import { isFull, corruptPageError, storageFailed } from '../storage-errors.ts';
 import { syncDirectory, syncFile } from '../fsync.ts';
 
-const WORKSHOP = 'compacting';
+export const WORKSHOP = 'compacting';
 
 export interface CompactResult {
   /** The size of the data file. */
