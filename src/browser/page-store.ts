@@ -89,7 +89,7 @@ export class PageStore extends Handles<Write> implements Shown {
       else at.store.share(data as PresenceWord);
     };
     at.hear = (word) => this.#hear(word);
-    at.shut = () => (this.#closing = this.close().catch(() => {}));
+    at.shut = () => void (this.#closing = this.close().catch(() => {}));
   }
 
   // ---------------------------------------------------------------- writing

@@ -137,13 +137,13 @@ export class SignIn {
     };
   }
 
-  /** Never calls the function synchronously. */
-  start(node: Node, events: SignInEvents): void {
+  /** Resolves when the user is saved. The first call comes in a later turn, when the app can listen for its result. */
+  async start(node: Node, events: SignInEvents): Promise<void> {
     this.#node = node;
     this.#events = events;
     this.#save();
-    const leftMs = this.#leftMs;
-    if (this.#token === null || leftMs <= 0) this.#callIn(0);
+    await node.flush();
+    if (this.#token === null || this.#leftMs <= 0) this.#callIn(0);
     else this.#plan();
     globalThis.addEventListener?.('online', this.#onOnline);
   }

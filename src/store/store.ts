@@ -287,7 +287,7 @@ export class Store extends Handles<Write> {
     if (rejoin) this.#node.change((replica, at) => replica.rejoin(at));
     if (this.#standing.isAlone) this.#node.change((replica, at) => replica.standAlone(at));
     this.#node.change((replica, at) => replica.nameClock(at));
-    this.#signIn?.start(this.#node, {
+    const signingIn = this.#signIn?.start(this.#node, {
       changed: (needed, renewed) => {
         this.#platform.signInChanged?.(renewed);
         this.#emitter.emitSafely('status', this.status());
@@ -295,6 +295,7 @@ export class Store extends Handles<Write> {
       },
       redial: () => this.#peers.redial(),
     });
+    if (signingIn !== undefined) await signingIn;
     this.#peers.start();
     await this.#node.flush();
     if (where !== null) {

@@ -133,8 +133,8 @@ describe('calls of the function', () => {
       const timer = setTimeout(() => failed(new HearsayError('WrongKey', 'refused')));
       return { cancel: () => clearTimeout(timer) };
     });
-    const node = { change() {}, keep() {} } as unknown as Node;
-    signIn.start(node, { changed() {}, redial: () => dial?.('', vi.fn(), vi.fn()) });
+    const node = { change() {}, keep() {}, flush() {} } as unknown as Node;
+    await signIn.start(node, { changed() {}, redial: () => dial?.('', vi.fn(), vi.fn()) });
     await vi.advanceTimersByTimeAsync(10 * MINUTE_MS);
     signIn.stop();
     expect(token.mock.calls.length).toBeGreaterThan(5);
@@ -158,6 +158,13 @@ describe('calls of the function', () => {
     expect(fetchToken).toHaveBeenCalledTimes(3);
     expect(leaf.status().signIn).toMatchObject({ isNeeded: false, reason: null });
   });
+});
+
+test('a listener that is added after open hears that the user is signed out', async () => {
+  const token = vi.fn(() => null);
+  const leaf = await openLeaf({ dir: temporaryDir(), token, user: 'a' });
+  expect(token).toHaveBeenCalledTimes(0);
+  expect(await new Promise((resolve) => leaf.once('signInNeeded', resolve))).toMatchObject({ reason: 'SignedOut' });
 });
 
 test('a store keeps the claims and the user of its token, but not the token', async () => {
@@ -215,7 +222,7 @@ describe('destroy', () => {
     expect([leaf.has('k'), leaf.status().state]).toEqual([false, 'closed']);
   });
 
-  test('refuses while a write is withheld', async () => {
+  test('refuses while a write from before the first token is withheld', async () => {
     const member = await openMember({ key });
     const leaf = await openLeaf({ token: () => tokenOf('a') }, member);
     void leaf.register('other').set(1);
