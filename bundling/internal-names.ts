@@ -19,7 +19,7 @@ import { fileURLToPath } from 'node:url';
 import { keyOf, type Node, parse, walk } from './syntax.ts';
 
 const ROOT = fileURLToPath(new URL('..', import.meta.url));
-const ADD_ONS = /^(src\/(documents|live|collections|files|react)\/|crdts\/document-log\.ts)/;
+const ADD_ONS = /^(src\/(documents|live|collections|accounts|files|react)\/|crdts\/document-log\.ts)/;
 
 /** `bundled`: the paths of all modules in the bundle. */
 export function internalNames(bundled: readonly string[]): ReadonlySet<string> {

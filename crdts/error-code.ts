@@ -137,7 +137,9 @@ export type ErrorCode =
   | 'TypeMismatch'
   | 'Unreachable'
   | 'Usage'
+  | 'UserMismatch'
   | 'ValueTooDeep'
   | 'ValueTooLarge'
   | 'VersionMismatch'
+  | 'WritesUnsent'
   | 'WrongKey';

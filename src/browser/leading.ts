@@ -329,12 +329,15 @@ export class Leading {
 type DistributiveOmit<Whole, Name extends PropertyKey> = Whole extends unknown ? Omit<Whole, Name> : never;
 
 /** The methods that other tabs may call, by name. */
-function answersOf({ store, node }: LeadingParts): { readonly [method: string]: (...values: never[]) => unknown } {
+function answersOf({ store, node, host }: LeadingParts): {
+  readonly [method: string]: (...values: never[]) => unknown;
+} {
   return {
     refresh: store.refresh.bind(store),
     synced: store.synced.bind(store),
     ready: store.ready.bind(store),
     hold: store.hold.bind(store),
+    forget: (key: string) => host.slot?.forget?.(key),
     copies: store.copies.bind(store),
     join: store.join.bind(store),
     remove: store.remove.bind(store),

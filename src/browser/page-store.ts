@@ -16,6 +16,7 @@ import type { Replication, Write } from '../node/write.ts';
 import type { PresenceWord } from '../protocol/terms.ts';
 import type { DestroyOptions } from '../store/destroying.ts';
 import type { Inspector } from '../store/inspector.ts';
+import type { WritingHost } from '../store/store-host.ts';
 import { latest } from '../store/latest.ts';
 import type {
   Copies,
@@ -81,6 +82,13 @@ export class PageStore extends Handles<Write> implements Shown {
   private constructor(config: Config, at: TabCoordinator) {
     super(at.host);
     at.host.slot.store = this as unknown as Store;
+    at.host.slot.forget = (key) =>
+      at.wherever(
+        async (store) => (store as unknown as { host: WritingHost }).host.slot?.forget?.(key),
+        'forget',
+        {},
+        key,
+      );
     this.#config = config;
     this.#at = at;
     this.#words = new BroadcastChannel(`hearsay: ${config.name} (presence)`);

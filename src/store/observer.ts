@@ -38,6 +38,8 @@ export interface ObserverSlot {
   store?: object;
   observer?: Observer;
   files?: FileAccess;
+  /** Durably deletes a stored key that is not a record. For `hearsay/accounts`. */
+  forget?: (key: Key) => Promise<void>;
   /** In a page: the latest connection options from any tab, as JSON. */
   given?: () => string;
   observed?: Observed | undefined;

@@ -245,6 +245,10 @@ export class Store extends Handles<Write> {
     super(host);
     host.slot.store = this;
     host.slot.signIn = this.#signIn = signIn;
+    host.slot.forget = async (key) => {
+      node.change(() => replica.engine.store.delete(key));
+      await node.flush();
+    };
     platform.hosted?.(host, node);
     this.#platform = platform;
     this.#config = config;

@@ -52,6 +52,7 @@ const ROOMS = [
   'src/documents/',
   'src/live/',
   'src/collections/',
+  'src/accounts/',
   'src/files/',
   'src/react/',
   'src/browser/',

@@ -10,6 +10,7 @@ import { type Entry, type SentRecord, writeRecords } from '../../crdts/record.ts
 import { addToCounter } from '../../crdts/types/counter.ts';
 import { encodeValue } from '../../crdts/types/register.ts';
 import type { Value } from '../../crdts/value.ts';
+import { withheldIn } from '../../src/accounts/withheld-items.ts';
 import { type Grant, OPERATIONS, type Proven } from '../../src/cluster/grants.ts';
 import { cutoffOf, isRevoked, setCutoff } from '../../src/cluster/revocations.ts';
 import { decodeMessage, encodeMessage } from '../../src/protocol/codec.ts';
@@ -803,26 +804,18 @@ describe('a leaf', () => {
     expect(leaf.closed.concat(member.closed)).toEqual([]);
   });
 
-  it('[GRANT] keeps what it wrote under another token, and claims nothing of it', () => {
+  it('[GRANT] withholds what it wrote under another token', () => {
     const { world, member } = cluster();
     const options = { cluster: CLUSTER, role: 'leaf', interests: ['app/'] } as const;
     const before = world.node('leaf', { ...options, grant: WRITE });
     before.data.register('app/mine').set('unsent');
     world.settle();
     const leaf = world.node('leaf', { ...options, grant: READ, store: before.store });
-    const link = world.connect(leaf, member, READ);
+    world.connect(leaf, member, READ);
     world.run(3_000);
-    expect(leaf.closed.concat(member.closed)).toEqual([]);
-    expect(leaf.data.register('app/mine').get()).toBe('unsent');
+    expect(new Set(leaf.closed.concat(member.closed))).toEqual(new Set(['PrefixesChanged']));
     expect(leaf.data.register('app/y').get()).toBe('in');
-    expect(member.data.register('app/mine').get()).toBeUndefined();
-    const { links } = member.replica.status(world.now());
-    expect(links.find(({ role }) => role === 'leaf')).toMatchObject({ state: 'syncing', eventsToSend: 0 });
-    // A token for writing brings it after all.
-    world.cut(link);
-    const again = world.node('leaf', { ...options, grant: WRITE, store: before.store });
-    world.connect(again, member, WRITE);
-    world.run(1_000);
-    expect(member.data.register('app/mine').get()).toBe('unsent');
+    for (const { data } of [leaf, member]) expect(data.register('app/mine').get()).toBeUndefined();
+    expect([...withheldIn(before.store)]).toMatchObject([{ key: 'app/mine', value: 'unsent' }]);
   });
 });
