@@ -10,6 +10,7 @@ import { HearsayError } from '../../crdts/error.ts';
 import { type Path, parsePath, SYSTEM } from '../../crdts/path.ts';
 import type { Value } from '../../crdts/value.ts';
 import { OPERATIONS } from '../cluster/grants.ts';
+import { NOTICES } from '../cluster/notices.ts';
 import { MADE, REVOKED } from '../cluster/tokens.ts';
 import { NODES, REMOVALS } from '../cluster/node-record.ts';
 import { MARKERS } from '../sync/clock-bases.ts';
@@ -27,6 +28,7 @@ export function placeOf(path: Path): RecordPlace {
 const ABOUT: readonly (readonly [prefix: Path, what: string])[] = [
   [NODES, 'node'],
   [REMOVALS, 'removal of node'],
+  [NOTICES, 'refused write of node'],
   [OPERATIONS, 'operation'],
   [REVOKED, 'revoked token'],
   [MADE, 'token'],

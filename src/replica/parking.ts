@@ -24,6 +24,7 @@ import type { Row } from '../../crdts/record.ts';
 import { NODES, pathOfNode, readRecord, REMOVALS } from '../cluster/node-record.ts';
 import type { Message } from '../protocol/messages.ts';
 import { ClockLog, type Position } from '../sync/clock-log.ts';
+import { NOTICES, noticesOf } from '../cluster/notices.ts';
 import type { Core, Now } from '../sync/core.ts';
 import { readClock } from '../sync/leaf-clocks.ts';
 import { encodeClock, type Link, type ParkingHooks } from '../sync/link.ts';
@@ -103,7 +104,8 @@ export class Parking implements ParkingHooks {
     sender.rest();
     link.unrelated = null;
     link.parking = this;
-    const prefixes = [...(link.info?.interests ?? ['']), pathOfNode(link.info?.node ?? '')].filter(
+    const node = link.info?.node ?? '';
+    const prefixes = [...(link.info?.interests ?? ['']), pathOfNode(node), noticesOf(node)].filter(
       (prefix) => prefix !== SYSTEM,
     );
     for (const prefix of prefixes) this.#index.add(prefix, link);
@@ -239,7 +241,7 @@ export class Parking implements ParkingHooks {
     const isAdded = after.entries.some((entry) => !before.entries.includes(entry));
     // Dropping a tombstone means nothing to a leaf.
     if (!isAdded && before.entries.every((entry) => entry.kind === 'ghost' || after.entries.includes(entry))) return;
-    const isForAll = path.startsWith(SYSTEM) && !this.isOfLeaf(path, before, after);
+    const isForAll = path.startsWith(SYSTEM) && !path.startsWith(NOTICES) && !this.isOfLeaf(path, before, after);
     if (isForAll && !path.startsWith(NODES) && !path.startsWith(REMOVALS)) return;
     for (const link of isForAll ? this.#parked.keys() : this.#index.at(path)) {
       if (link === source || !link.wants(path)) continue;

@@ -33,9 +33,9 @@ export class Writing {
   }
 
   /** Applies one edit. Returns null if the edit had nothing to do. The run must have an actor. */
-  apply(edit: Edit): Dot | null {
-    const { core, now, written } = this.#parts;
-    const dot = core.engine.apply(edit, this.#time.next(now().wallMs));
+  apply(edit: Edit, time = this.#time.next(this.#parts.now().wallMs)): Dot | null {
+    const { core, written } = this.#parts;
+    const dot = core.engine.apply(edit, time);
     if (dot !== null) written(edit.path, dot);
     return dot;
   }
@@ -49,9 +49,12 @@ export class Writing {
   #applyAll(edits: readonly Edit[], before?: () => void): Dot[] {
     before?.();
     let dots: Dot[] = [];
+    let time: number | undefined;
     for (const edit of edits) {
       this.ensureActor();
-      const dot = this.apply(edit);
+      // ⚑ refusal-whole: members recognise a leaf's batch by its timestamp.
+      if (this.#parts.core.role === 'leaf') time ??= this.#time.next(this.#parts.now().wallMs);
+      const dot = this.apply(edit, time);
       if (dot !== null) dots = pushed(dots, dot);
     }
     return dots;

@@ -15,10 +15,11 @@
  */
 import { Clock } from '../../crdts/clock.ts';
 import type { Actor } from '../../crdts/dot.ts';
-import type { SentRecord } from '../../crdts/record.ts';
+import type { Entry, SentRecord } from '../../crdts/record.ts';
 import { type Path, SYSTEM } from '../../crdts/path.ts';
 import { type LeafRights, notPermitted, OPERATIONS } from '../cluster/grants.ts';
 import { isEstablished } from '../cluster/membership.ts';
+import { NOTICES, noticesOf } from '../cluster/notices.ts';
 import { MESSAGE_BYTES_MAX } from '../protocol/messages.ts';
 import type { Core } from './core.ts';
 import { isBelow } from './watermarks.ts';
@@ -84,7 +85,7 @@ export class LeafTrust implements Trust {
   }
 
   checkRecords(records: readonly SentRecord[]): void {
-    for (const record of records) this.#rights.check(record);
+    for (const record of records) if (!record.path.startsWith(NOTICES)) this.#rights.check(record);
     checkCausalContext(this.#core.engine, this.#link, records);
   }
 
@@ -92,14 +93,26 @@ export class LeafTrust implements Trust {
     const { engine } = this.#core;
     const { peer } = this.#link;
     const isOperation = ({ path }: SentRecord): boolean => path.startsWith(OPERATIONS);
-    const operations = records.filter(isOperation);
-    const others = operations.length === 0 ? records : records.filter((record) => !isOperation(record));
+    const all = records.filter(isOperation);
+    const operations = all.filter(({ path }) => !path.startsWith(NOTICES));
+    const others = all.length === 0 ? records : records.filter((record) => !isOperation(record));
     engine.receive(others, peer, peer.ahead);
+    if (operations.length < all.length) engine.receive(this.#dismissalsIn(all), peer, new Clock());
     if (operations.length === 0) return;
     // ⚑ leaf-names: a leaf is not sent other nodes' operation records. Joining with its whole clock or its causal
     // context would remove them from the members.
     const bare = operations.map(({ path, entries }) => ({ path, entries, causalContext: null }));
     engine.receive(bare, this.#rights.ownIn(peer), this.#rights.ownOf(peer.ahead));
+  }
+
+  /** A leaf may delete its own notices. Anything else that it says about notices is ignored. */
+  #dismissalsIn(records: readonly SentRecord[]): SentRecord[] {
+    const node = this.#link.info?.node ?? '';
+    const isOwnDelete = ({ kind, actor }: Entry): boolean =>
+      kind === 'ghost' && this.#core.identity.nodeOf(actor) === node;
+    return records
+      .filter(({ path, entries }) => path.startsWith(noticesOf(node)) && entries.every(isOwnDelete))
+      .map(({ path, entries }) => ({ path, entries, causalContext: null }));
   }
 
   checkRound(actors: ReadonlySet<Actor> | null): void {

@@ -74,6 +74,8 @@ interface Round {
   /** Dots in these scopes that the sender did not list. */
   readonly dead: Clock;
   readonly sent: Clock;
+  /** The last message that the sender knew to be acknowledged. */
+  readonly acked: number;
   isSpoilt: boolean;
 }
 
@@ -91,7 +93,27 @@ export interface Intake {
   copied(link: Link, records: readonly SentRecord[]): void;
 }
 
+/** On a member: applies the write rules to one link's stream (src/replica/rules/gate.ts). */
+export interface Gate {
+  /** Called when the clocks have been compared. */
+  compared(): void;
+  /** Takes a message's records. It passes to `apply` those that need no verdict, and may hold the others. */
+  records(
+    records: readonly SentRecord[],
+    number: number,
+    bytes: number,
+    apply: (records: readonly SentRecord[], mayBeRefused?: boolean) => void,
+  ): void;
+  /** Decides about all held records. Returns false if the round must fail because some were postponed. */
+  mayComplete(target: Clock, acked: number): boolean;
+  /** Decides about the dead dots of a full round. Returns false if the round must fail. */
+  mayRemove(dead: Clock): boolean;
+  /** Acknowledges a message as soon as neither it nor an earlier one is held. */
+  acknowledge(number: number, isRefused: boolean): void;
+}
+
 export class Receiver {
+  readonly gate: Gate | undefined;
   readonly #core: Core;
   readonly #link: Link;
   readonly #intake: Intake;
@@ -106,7 +128,8 @@ export class Receiver {
   #chosenTrust: Trust | null = null;
 
   /** `leafTrust` is null if no leaf can connect to this node. */
-  constructor(core: Core, link: Link, intake: Intake, leafTrust: typeof LeafTrust | null) {
+  constructor(core: Core, link: Link, intake: Intake, leafTrust: typeof LeafTrust | null, gate?: Gate) {
+    this.gate = gate;
     this.#core = core;
     this.#link = link;
     this.#intake = intake;
@@ -176,11 +199,15 @@ export class Receiver {
     // ⚑ document-whole: the refused record may be part of a document.
     if (isRefused) good = good.filter(({ path }) => documentsAt(path) === null);
     this.#trust.checkRecords(good);
-    this.#intake.arriving(good);
-    // The peer concludes nothing from a partly refused frame, so the accepted dots must be advertised to it.
-    if (isRefused) this.#trust.join(good);
-    else this.#intake.from(this.#link, () => this.#trust.join(good));
-    this.#intake.taken(this.#link, good);
+    const apply = (records: readonly SentRecord[], mayBeRefused = isRefused): void => {
+      this.#intake.arriving(records);
+      // The peer concludes nothing from a partly refused frame, so the accepted dots must be advertised to it.
+      if (mayBeRefused) this.#trust.join(records);
+      else this.#intake.from(this.#link, () => this.#trust.join(records));
+      this.#intake.taken(this.#link, records);
+    };
+    if (this.gate) this.gate.records(good, this.#number, message.records.length, apply);
+    else apply(good);
     const round = this.#round;
     if (isRefused) this.#link.refused = this.#number;
     if (round !== null) {
@@ -214,6 +241,7 @@ export class Receiver {
       scopes: new Clock(),
       dead: new Clock(),
       sent: new Clock(),
+      acked: message.acked,
       // The round skips dots in flight in earlier messages. It fails if one was refused and the sender did not know
       // yet.
       isSpoilt: message.acked < this.#link.refused,
@@ -279,7 +307,7 @@ export class Receiver {
     // Always apply the GC watermarks, because the sender considers them advertised. Watermarks that are too high only
     // cause extra full rounds.
     engine.raiseWatermarks(this.#trust.watermarksOf(readClock(this.#link, message.floors)));
-    if (round === null || round.isSpoilt) {
+    if (round === null || this.gate?.mayComplete(round.target, round.acked) === false || round.isSpoilt) {
       this.#core.count('round: complete ignored');
       this.#round = null;
       return this.#acknowledge(true);
@@ -296,6 +324,7 @@ export class Receiver {
       return this.#acknowledge(false);
     }
     this.#round = null;
+    if (this.gate?.mayRemove(round.dead) === false) return this.#acknowledge(true);
     if (!round.scopes.isEmpty) this.#core.count('round: alive applied');
     engine.removeDead(heldOf(engine, round.dead), new Clock());
     this.#intake.from(this.#link, () => engine.complete(round.target));
@@ -336,6 +365,7 @@ export class Receiver {
   }
 
   #acknowledge(refused: boolean): void {
+    if (this.gate) return this.gate.acknowledge(this.#number, refused);
     this.#link.acknowledge(this.#core.engine.shard, this.#number, refused, this.#core.batch());
   }
 }

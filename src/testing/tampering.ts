@@ -51,7 +51,7 @@ function forgery({ entries, causalContext }: SentRecord): SentRecord {
 }
 
 /** Replaces the message's first record. Returns null if it has no records. */
-function withRecord(bytes: Uint8Array, other: (record: SentRecord) => SentRecord): Uint8Array | null {
+export function withRecord(bytes: Uint8Array, other: (record: SentRecord) => SentRecord): Uint8Array | null {
   const frame = readFrame(bytes);
   if (frame?.message?.type !== 'records') return null;
   const { number, message } = frame;

@@ -21,6 +21,8 @@ export interface Mutant {
   readonly patches: readonly Patch[];
   /** Where chance finds it soonest, should the kept schedules miss it; absent: anywhere. */
   readonly profile?: ProfileName;
+  /** For a law of write rules: the script of src/testing/rule-scripts.ts that has to fail, or a seed of `simulateRules`. */
+  readonly ruled?: string | number;
 }
 
 const patch = (file: string, find: string, replace: string): Patch => ({ file, find, replace });
@@ -410,6 +412,7 @@ export const MUTANTS: readonly Mutant[] = [
     without: 'an acknowledgement waits for the batch of what it acknowledges',
     patches: [
       patch('src/sync/receiver.ts', 'this.#number, refused, this.#core.batch());', 'this.#number, refused, 0);'),
+      patch('src/replica/rules/gate.ts', 'isRefused, this.#core.batch());', 'isRefused, 0);'),
     ],
   },
   {
@@ -705,7 +708,13 @@ export const MUTANTS: readonly Mutant[] = [
   {
     rule: 'leaf-grant',
     without: 'what one sends outside its grant is refused',
-    patches: [patch('src/sync/leaf-trust.ts', '    for (const record of records) this.#rights.check(record);\n', '')],
+    patches: [
+      patch(
+        'src/sync/leaf-trust.ts',
+        '    for (const record of records) if (!record.path.startsWith(NOTICES)) this.#rights.check(record);\n',
+        '',
+      ),
+    ],
     profile: 'leaves',
   },
   {
@@ -818,6 +827,173 @@ export const MUTANTS: readonly Mutant[] = [
     without: 'a view keeps the earlier version of a record',
     patches: [
       patch('crdts/records.ts', 'this.changing?.(path);', 'if (before.entries.length === 0) this.changing?.(path);'),
+    ],
+  },
+  {
+    rule: 'refusal-unseen',
+    without: 'a refused write is never joined',
+    ruled: 'a refused write reverts, and nobody else holds it',
+    patches: [
+      patch(
+        'src/replica/rules/gate.ts',
+        'if (refusal !== null) this.#judge.revert(changed, refusal, this.#link);\n    else {',
+        '{',
+      ),
+    ],
+  },
+  {
+    rule: 'refusal-unseen',
+    without: 'a copy gives the writer the old value back',
+    ruled: 'a refused write reverts, and nobody else holds it',
+    patches: [
+      patch(
+        'src/replica/rules/rules.ts',
+        'this.#values.revert(path, removed, refused);',
+        'this.#values.revert(path, [], refused);',
+      ),
+    ],
+  },
+  {
+    rule: 'refusal-closed',
+    without: 'a rule that throws refuses',
+    ruled: 'a refused write reverts, and nobody else holds it',
+    patches: [patch('src/replica/rules/rules.ts', 'return FAILED;', 'return null;')],
+  },
+  {
+    rule: 'refusal-whole',
+    without: 'the events of a batch share a timestamp',
+    ruled: 'megabytes of offline batches are each allowed or refused whole',
+    patches: [patch('src/replica/writing.ts', 'time ??= this', 'time = this')],
+  },
+  {
+    rule: 'refusal-whole',
+    without: 'records are held until their batch is whole',
+    ruled: 'megabytes of offline batches are each allowed or refused whole',
+    patches: [patch('src/replica/rules/gate.ts', 'if (this.#unarrived().isEmpty) return', 'if (number > 0) return')],
+  },
+  {
+    rule: 'refusal-whole',
+    without: 'a full gate keeps the batch that may go on',
+    ruled: 'megabytes of offline batches are each allowed or refused whole',
+    patches: [patch('src/replica/rules/gate.ts', '(batch) => batch.includes(last)', '() => false')],
+  },
+  {
+    rule: 'refusal-whole',
+    without: 'the rest of a batch that another member has refused waits',
+    ruled: 439,
+    patches: [patch('src/replica/rules/gate.ts', 'isUndone(batch) || ', '')],
+  },
+  {
+    rule: 'refusal-once',
+    without: 'a tombstone names how much of the chain is refused in all',
+    ruled: 'two members refuse one addition',
+    patches: [
+      patch(
+        'src/replica/rules/counters.ts',
+        'marks.raise(chain, sum(hadMarks.of(chain), above(chain, from)));',
+        'this.#copy(path, { original: { actor: this.#engine.actor ?? chain.actor, n: 1 }, generation: 1, stretch: { from: ZERO, to: { plus: 0, minus: chain.plus - from.plus } } }, null);',
+      ),
+    ],
+  },
+  {
+    rule: 'refusal-once',
+    without: 'one of two copies of a chain is cancelled',
+    ruled: 'two members refuse one reset, twice',
+    patches: [
+      patch('src/replica/rules/counters.ts', 'some(([, other]) => overlaps(copy, other))', 'some(() => false)'),
+    ],
+  },
+  {
+    rule: 'refusal-once',
+    without: 'one of two copies of a value is removed',
+    ruled: 'two members refuse one write, and one copy remains',
+    patches: [patch('src/replica/rules/values.ts', 'if (spare.length > 0)', 'if (spare.length < 0)')],
+  },
+  {
+    rule: 'refusal-follows',
+    without: "a peer's delete of the original removes the copy",
+    ruled: 'an offline delete outlasts the refusals that it had not seen',
+    patches: [
+      patch(
+        'src/replica/rules/values.ts',
+        'return !isUnclear || later.some((each) => hadSeen(each, original));',
+        'return false;',
+      ),
+    ],
+  },
+  {
+    rule: 'refusal-follows',
+    without: 'a copy is removed on arrival if its original was deleted here',
+    ruled: 'a member that has deleted a value never shows its copy',
+    patches: [
+      patch('src/replica/rules/values.ts', 'if (!wasCovered(copy.original) ||', 'if (wasCovered(copy.original) ||'),
+    ],
+  },
+  {
+    rule: 'refusal-follows',
+    without: 'only a delete that had seen the original removes the copy',
+    ruled: 'a delete that had not seen a value does not remove its copy',
+    patches: [
+      patch(
+        'src/replica/rules/values.ts',
+        'later.length === 0 || !theirCoverage.has(original.actor, original.n)',
+        'later.length === 0',
+      ),
+      patch('src/replica/rules/gate.ts', 'return start === null ||', 'return true ||'),
+    ],
+  },
+  {
+    rule: 'refusal-follows',
+    without: 'a concurrent reset adds to the correction of a counter',
+    ruled: 'an offline reset outlasts a refused addition',
+    patches: [patch('src/replica/rules/counters.ts', 'if (reset.has(chain)) due', 'if (!reset.has(chain)) due')],
+  },
+  {
+    rule: 'refusal-time',
+    without: 'a copy keeps the timestamp of its original',
+    ruled: 'a copy loses against a write that would have beaten the original',
+    patches: [patch('src/replica/rules/values.ts', 'body, expires }) }, time);', 'body, expires }) });')],
+  },
+  {
+    rule: 'refusal-waits',
+    without: 'a forwarded write is not refused',
+    ruled: 'a write that a leaf only forwards is not refused',
+    patches: [patch('src/replica/rules/gate.ts', 'if (missing.isEmpty) return false;', 'return false;')],
+  },
+  {
+    rule: 'refusal-waits',
+    without: 'a refusal waits for the value that it must restore',
+    ruled: 'a refusal restores a value that the member had not received',
+    patches: [
+      patch(
+        'src/replica/rules/gate.ts',
+        'return monoMs - sinceMs < PATIENCE_MS || !others.every(lacksThem);',
+        'return monoMs - sinceMs < PATIENCE_MS;',
+      ),
+    ],
+  },
+  {
+    rule: 'refusal-removals',
+    without: "the dead dots of a leaf's full round are judged",
+    ruled: 'a delete without a tombstone is judged',
+    patches: [patch('src/sync/receiver.ts', 'this.gate?.mayRemove(round.dead) === false', 'false')],
+  },
+  {
+    rule: 'refusal-unseen',
+    without: 'an event takes the place of a refused dot, so that rounds find its record',
+    ruled: 'megabytes of offline batches are each allowed or refused whole',
+    patches: [patch('src/replica/rules/values.ts', 'if (removed.length === 0) this.#remove(path, []);', '')],
+  },
+  {
+    rule: 'refusal-removals',
+    without: 'a record without a new event is judged',
+    ruled: 'a delete by an empty record is judged',
+    patches: [
+      patch(
+        'src/replica/rules/gate.ts',
+        'changed.length === 0 ? null',
+        'changed.every(({ added }) => added.length === 0) ? null',
+      ),
     ],
   },
 ];

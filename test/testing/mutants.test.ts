@@ -14,6 +14,7 @@ import { fileURLToPath, pathToFileURL } from 'node:url';
 import { build, type Plugin } from 'esbuild';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import type * as testing from '../../src/testing/index.ts';
+import type * as ruleScripts from '../../src/testing/rule-scripts.ts';
 import { MUTANTS, type Mutant } from '../support/mutants.ts';
 import { KEPT } from '../support/schedules.ts';
 import { isThorough, runs, sample } from '../support/effort.ts';
@@ -32,6 +33,9 @@ const CATCHERS = JSON.parse(readFileSync(join(root, 'test/support/mutant-catcher
 /** The scripts and the kept schedules, by the names that `CATCHERS` uses. */
 const byName = (scripts: readonly testing.Schedule[]): Map<string | undefined, testing.Schedule> =>
   new Map([...scripts.map((script) => [script.name, script] as const), ...KEPT]);
+
+/** The failures that mean a broken law of write rules. A mutant that only crashes does not count. */
+const LAWS = /^(RefusedSeen|HalfRefused|NotReverted|Diverged|Miscounted|OtherUndone)$/;
 
 let folder: string;
 beforeAll(() => {
@@ -57,7 +61,7 @@ function mutated({ rule, without, patches }: Mutant, file: string): string {
 }
 
 /** `hearsay/testing` and all below it, with the rule left out. */
-async function load(mutant: Mutant, name: string): Promise<typeof testing> {
+async function load<Module = typeof testing>(mutant: Mutant, name: string): Promise<Module> {
   const files = new Set(mutant.patches.map(({ file }) => file));
   const plugin: Plugin = {
     name: 'mutant',
@@ -72,7 +76,7 @@ async function load(mutant: Mutant, name: string): Promise<typeof testing> {
   const outfile = join(folder, `${name}.mjs`);
   await build({
     absWorkingDir: root,
-    entryPoints: ['src/testing/index.ts'],
+    entryPoints: [mutant.ruled === undefined ? 'src/testing/index.ts' : 'src/testing/rule-scripts.ts'],
     bundle: true,
     platform: 'node',
     format: 'esm',
@@ -81,7 +85,7 @@ async function load(mutant: Mutant, name: string): Promise<typeof testing> {
     plugins: [plugin],
     logLevel: 'silent',
   });
-  return (await import(/* @vite-ignore */ pathToFileURL(outfile).href)) as typeof testing;
+  return (await import(/* @vite-ignore */ pathToFileURL(outfile).href)) as Module;
 }
 
 describe('a rule that is left out is noticed', () => {
@@ -93,6 +97,12 @@ describe('a rule that is left out is noticed', () => {
     '$rule: $without',
     { timeout: 120_000 },
     async ({ i, ...mutant }) => {
+      const { ruled } = mutant;
+      if (ruled !== undefined) {
+        const { runRuleScript, simulateRules } = await load<typeof ruleScripts>(mutant, `mutant-${i}`);
+        const run = (): unknown => (typeof ruled === 'number' ? simulateRules(ruled) : runRuleScript(ruled, 1));
+        return expect(run).toThrow(expect.objectContaining({ code: expect.stringMatching(LAWS) }));
+      }
       const { simulate, SCRIPTS } = await load(mutant, `mutant-${i}`);
       const schedules = byName(SCRIPTS);
       const catcher = schedules.get(CATCHERS[`${mutant.rule}: ${mutant.without}`]);

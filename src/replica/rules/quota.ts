@@ -1,0 +1,62 @@
+/**
+ * Measures the data under the prefixes that a token may write, for the token's `quotaBytes`. Each live value counts
+ * with its path and its payload, whoever wrote it. Tombstones do not count.
+ *
+ * A prefix is scanned when a token first writes under it. From then on its size follows the changes.
+ */
+import type { Engine } from '../../../crdts/engine.ts';
+import { endOfPrefix, keysPrefix, type Path } from '../../../crdts/path.ts';
+import type { Entry } from '../../../crdts/record.ts';
+import type { Grant } from '../../cluster/grants.ts';
+
+/** Prefixes whose size is remembered. Beyond this, all are forgotten and scanned again when needed. */
+const PREFIXES_MAX = 20_000;
+
+export function bytesOf(path: Path, entries: readonly Entry[]): number {
+  let bytes = 0;
+  for (const { kind, body } of entries) if (kind === 'live') bytes += path.length + body.length;
+  return bytes;
+}
+
+export class Usage {
+  readonly #engine: Engine;
+  readonly #bytes = new Map<Path, number>();
+  /** The lengths of those prefixes. */
+  readonly #lengths = new Set<number>();
+
+  constructor(engine: Engine) {
+    this.#engine = engine;
+  }
+
+  /** Returns the bytes that count against the token's quota, or some number above `limit` if they exceed that. */
+  of(token: Grant, limit: number): number {
+    const prefixes = [...new Set(token.writable ?? token.prefixes)].map(keysPrefix);
+    const outer = prefixes.filter((prefix) => !prefixes.some((other) => other !== prefix && prefix.startsWith(other)));
+    return outer.reduce((sum, prefix) => sum + (this.#bytes.get(prefix) ?? this.#scan(prefix, limit)), 0);
+  }
+
+  #scan(prefix: Path, limit: number): number {
+    let bytes = 0;
+    for (const [path, { entries }] of this.#engine.rows(prefix, endOfPrefix(prefix))) {
+      bytes += bytesOf(path, entries);
+      // Stop early, so that a small quota on a large prefix cannot cause long scans.
+      if (bytes > 2 * limit) return bytes;
+    }
+    if (this.#bytes.size >= PREFIXES_MAX) {
+      this.#bytes.clear();
+      this.#lengths.clear();
+    }
+    this.#bytes.set(prefix, bytes);
+    this.#lengths.add(prefix.length);
+    return bytes;
+  }
+
+  changed(path: Path, before: readonly Entry[], after: readonly Entry[]): void {
+    if (this.#lengths.size === 0) return;
+    for (const length of this.#lengths) {
+      const prefix = path.slice(0, length);
+      const bytes = prefix.length === length ? this.#bytes.get(prefix) : undefined;
+      if (bytes !== undefined) this.#bytes.set(prefix, bytes + bytesOf(path, after) - bytesOf(path, before));
+    }
+  }
+}

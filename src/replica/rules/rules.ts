@@ -1,0 +1,222 @@
+/**
+ * Write rules on a member. docs/internals/decisions/0026-write-rules.md explains the design.
+ *
+ *     a leaf's records ─▶ gate.ts: whole batches ─▶ `judge` ──allowed──▶ joined
+ *                                                      └──refused──▶ `revert`: values.ts, counters.ts; notices.ts
+ *
+ * A member without rules has this component too. It enforces quotas, and completes the corrections of other members.
+ */
+import { Clock } from '../../../crdts/clock.ts';
+import type { Actor, Dot } from '../../../crdts/dot.ts';
+import type { Edit } from '../../../crdts/engine.ts';
+import { HearsayError } from '../../../crdts/error.ts';
+import { type Path, SYSTEM } from '../../../crdts/path.ts';
+import { type Entry, ofKind, type Row } from '../../../crdts/record.ts';
+import type { Grant } from '../../cluster/grants.ts';
+import { NOTICES } from '../../cluster/notices.ts';
+import type { Core, Now } from '../../sync/core.ts';
+import type { Link } from '../../sync/link.ts';
+import type { Gate, Intake } from '../../sync/receiver.ts';
+import type { Links } from '../links.ts';
+import { CounterCorrections } from './counters.ts';
+import { LinkGate } from './gate.ts';
+import { isNote, Notes, type Write } from './notes.ts';
+import { Notices } from './notices.ts';
+import { bytesOf, Usage } from './quota.ts';
+import { type Change, isCounter, type ProposedWrite, type Refusal, type Rule, writesOf } from './rule.ts';
+import { except, type Meeting, ValueCorrections } from './values.ts';
+
+/** Longer reasons are cut. */
+const REASON_CHARACTERS_MAX = 500;
+
+/** The writer does not get the error, which may contain secrets. */
+const FAILED = 'A write rule failed. The log of the member has the error.';
+
+export interface RulesParts {
+  readonly core: Core;
+  readonly now: () => Now;
+  readonly links: Pick<Links, 'parking'>;
+  readonly writing: { readonly apply: Write; ensureActor(): void };
+}
+
+export class Rules {
+  readonly #core: Core;
+  readonly #parts: RulesParts;
+  readonly #rules: readonly Rule[];
+  readonly #notes: Notes;
+  readonly #values: ValueCorrections;
+  readonly #counters: CounterCorrections;
+  readonly #notices: Notices;
+  readonly #usage: Usage;
+  /** The gates that hold records. */
+  readonly #holding = new Set<LinkGate>();
+  #hasNotes: boolean | undefined;
+
+  constructor(parts: RulesParts, rules: readonly Rule[] = []) {
+    const { core, now, writing } = parts;
+    const write: Write = (edit, time) => {
+      writing.ensureActor();
+      writing.apply(edit, time);
+    };
+    const wallMs = (): number => now().wallMs;
+    this.#core = core;
+    this.#parts = parts;
+    this.#rules = rules;
+    this.#notes = new Notes(core.engine, write, wallMs);
+    this.#values = new ValueCorrections(core.engine, this.#notes, write);
+    this.#counters = new CounterCorrections(core.engine, this.#notes, write);
+    this.#notices = new Notices(core.engine, write, wallMs);
+    this.#usage = new Usage(core.engine);
+  }
+
+  gate(link: Link, intake: Intake): Gate {
+    const { core, now, links } = this.#parts;
+    const wake = (): void => links.parking?.wake(link);
+    return new LinkGate({ core, now, wake, judge: this, holding: this.#holding, link, intake });
+  }
+
+  /** Call for every change to a record. */
+  changed(path: Path, before: Row, after: Row): void {
+    if (path[0] !== SYSTEM) this.#usage.changed(path, before.entries, after.entries);
+    else if (isNote(path)) this.#hasNotes = true;
+    else if (path.startsWith(NOTICES)) this.#notices.changed(path, after);
+  }
+
+  sweep(now: Now): void {
+    for (const gate of this.#holding) gate.sweep(now);
+    if (this.#hasNotes === true) this.#notes.sweep();
+  }
+
+  /** Whether writes with this token must be judged. Undefined stands for the member's own program. */
+  applyTo(token: Grant | null | undefined): token is Grant | null {
+    return token !== undefined && (this.#rules.length > 0 || token?.quotaBytes !== undefined);
+  }
+
+  /** Whether any member has made a correction that a concurrent write could affect. */
+  get hasNotes(): boolean {
+    return (this.#hasNotes ??= !this.#notes.isEmpty);
+  }
+
+  // ---------------------------------------------------------------- judging
+
+  /** Returns null if the whole batch is allowed. */
+  judge(changes: readonly Change[], token: Grant | null): Refusal | null {
+    const { wallMs } = this.#parts.now();
+    for (const change of this.#rules.length === 0 ? [] : changes) {
+      for (const write of writesOf(change, token, wallMs)) {
+        const reason = this.#ask(write);
+        if (reason !== null) return { path: change.path, key: write.key, reason };
+      }
+    }
+    return token?.quotaBytes === undefined ? null : this.#checkQuota(changes, token, token.quotaBytes);
+  }
+
+  /** ⚑ refusal-closed: only `true` allows a write. */
+  #ask(write: ProposedWrite): string | null {
+    try {
+      for (const rule of this.#rules) {
+        const answer: unknown = rule(write);
+        if (answer === true) continue;
+        if (answer === false || answer === '') return 'A write rule does not allow this.';
+        if (typeof answer === 'string') return answer.slice(0, REASON_CHARACTERS_MAX).replace(/\p{Cs}/gu, '?');
+        const { then } = Object(answer) as { then?: unknown };
+        if (typeof then !== 'function') throw new TypeError('A rule must return true, false or a reason as text.');
+        then.call(answer, null, () => {});
+        throw new TypeError('A rule must be synchronous, but it returned a promise.');
+      }
+      return null;
+    } catch (error) {
+      const reason = error instanceof Error ? (error.stack ?? error.message) : typeof error === 'string' ? error : '';
+      this.#core.count('rules: failed');
+      this.#core.log('error', 'a write rule failed; the write is refused', { key: write.key, reason });
+      return FAILED;
+    }
+  }
+
+  /** A batch that does not grow is always allowed, so that a user can make room. */
+  #checkQuota(changes: readonly Change[], token: Grant, quota: number): Refusal | null {
+    let growth = 0;
+    for (const { path, before, after } of changes) growth += bytesOf(path, after) - bytesOf(path, before);
+    if (growth <= 0 || this.#usage.of(token, quota) + growth <= quota) return null;
+    const [first] = changes as [Change];
+    const [{ key }] = writesOf(first, token, 0) as [ProposedWrite];
+    return { path: first.path, key, reason: `The quota of ${quota} bytes would be exceeded. Delete some data.` };
+  }
+
+  /** Judges edits that this member is about to apply for a client. Throws `WriteRefused`. */
+  check(edits: readonly Edit[], token: Grant | null | undefined, read: (path: Path) => readonly Entry[]): void {
+    if (!this.applyTo(token)) return;
+    const { engine } = this.#core;
+    const actor = engine.actor ?? ('\0'.repeat(8) as Actor);
+    let n = engine.clock.max(actor);
+    const changes = new Map<Path, Change>();
+    for (const { path, decide } of edits) {
+      if (path[0] === SYSTEM) continue;
+      const earlier = changes.get(path);
+      const seen = earlier?.after ?? read(path);
+      const decision = decide(seen, { actor, n: ++n });
+      if (decision === null) continue;
+      const { keep, ...rest } = decision;
+      const entry = { actor, n, time: Number.MAX_SAFE_INTEGER, ...rest };
+      changes.set(path, { path, before: earlier?.before ?? seen, after: [...keep, entry], added: [entry] });
+    }
+    const refusal = this.judge([...changes.values()], token);
+    if (refusal === null) return;
+    const { key, reason } = refusal;
+    this.#core.count('rules: refused');
+    throw new HearsayError('WriteRefused', `The write to ${JSON.stringify(key)} was refused: ${reason}`, {
+      key,
+      reason,
+    });
+  }
+
+  // ---------------------------------------------------------------- correcting
+
+  /**
+   * ⚑ refusal-unseen: the refused dots enter the clock as already replaced, in the same step as the events that replace
+   * them. Their payloads are never stored, except the totals of a counter.
+   */
+  revert(changes: readonly Change[], refusal: Refusal, link: Link): void {
+    const { engine } = this.#core;
+    this.#parts.writing.ensureActor();
+    this.#core.count('rules: refused');
+    for (const { path, before, after, added } of changes) {
+      const removed = except(ofKind(before, 'live'), after);
+      const ghost = ofKind(added, 'ghost').at(-1);
+      const refused = ghost === undefined ? null : { actor: ghost.actor, n: ghost.n };
+      if (isCounter(path)) {
+        const entries = ofKind(after, 'live');
+        engine.receive([{ path, entries, causalContext: null }], clockOf(removed), new Clock());
+        this.#counters.revert(path, before, added, refused);
+      } else this.#values.revert(path, removed, refused);
+    }
+    engine.complete(clockOf(changes.flatMap(({ added }) => added)));
+    const token = link.rights?.grant ?? null;
+    this.#notices.add(link.info?.node ?? '', changes, refusal, token);
+    const { key, reason } = refusal;
+    this.#core.log('debug', 'a write was refused', { node: link.info?.node, token: token?.id, key, reason });
+  }
+
+  /** Call after a record was joined. */
+  follow(meeting: Meeting): void {
+    const { path, added } = meeting;
+    if (!isCounter(path)) this.#values.follow(meeting);
+    else if (added.some(({ kind }) => kind === 'ghost')) this.#counters.settle(path);
+  }
+
+  /** Call after a note has arrived. The record that it describes may have arrived earlier. */
+  noted(note: Path): void {
+    const path = this.#notes.subjectOf(note);
+    if (path !== undefined) (isCounter(path) ? this.#counters : this.#values).settle(path);
+  }
+
+  originalOf(entry: Entry): Dot | undefined {
+    return this.#notes.copyAt(entry)?.original;
+  }
+}
+
+function clockOf(entries: readonly Entry[]): Clock {
+  const clock = new Clock();
+  for (const { actor, n } of entries) clock.add(actor, n);
+  return clock;
+}

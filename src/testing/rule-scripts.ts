@@ -1,0 +1,265 @@
+/** Fixed runs with write rules, for orders of events that the random runs of rules.ts reach seldom or never. */
+import { endOfPrefix, type Path } from '../../crdts/path.ts';
+import { addToCounter, resetCounter } from '../../crdts/types/counter.ts';
+import { removeRecord } from '../../crdts/types/register.ts';
+import { NOTICES } from '../cluster/notices.ts';
+import { failure } from './failure.ts';
+import { BAD, counter, engineOf, register, RULE, RuledCluster, set, TOO_MUCH } from './rules.ts';
+import type { SimulatedNode } from './simulated-node.ts';
+import { withRecord } from './tampering.ts';
+
+export { simulateRules } from './rules.ts';
+
+const KEY = register('k');
+const ONLY_B = register('b');
+/** The rule does not let a leaf delete these. */
+const KEPT = register('k!');
+const KEPT_COUNT = counter('n!');
+
+/** Two members and two leaves. Each leaf is connected to A. B allows writes to `ONLY_B`, and otherwise has A's rule. */
+class Stage extends RuledCluster {
+  readonly a: SimulatedNode;
+  readonly b: SimulatedNode;
+  readonly writer: SimulatedNode;
+  readonly other: SimulatedNode;
+
+  constructor(seed: number) {
+    super(seed, [RULE, (write) => write.key === 'b' || RULE(write)]);
+    [this.a, this.b] = this.members as [SimulatedNode, SimulatedNode];
+    this.writer = this.cluster.processes.add('leaf');
+    this.other = this.cluster.processes.add('leaf');
+    this.heal();
+  }
+
+  wait(ms = 2_000): void {
+    this.cluster.run(ms);
+  }
+
+  heal(): void {
+    this.connectMembers();
+    for (const leaf of [this.writer, this.other]) this.connect(leaf, this.a);
+    this.wait();
+  }
+
+  expect(law: string, node: SimulatedNode, path: Path, expected: string): void {
+    const found = this.read(node, path).slice(0, 40);
+    if (found !== expected) failure(law, `${node.name} has "${found}" at ${JSON.stringify(path)}, not "${expected}".`);
+  }
+
+  /** Connects everything, and checks that all nodes end with this value. */
+  end(law: string, path: Path, expected: string): void {
+    this.heal();
+    this.wait(45_000);
+    this.checkConverged();
+    this.expect(law, this.writer, path, expected);
+  }
+
+  /** Lets both members refuse the writer's next writes without hearing from each other. */
+  refuseTwice(write: () => void): void {
+    this.connect(this.writer, this.b);
+    this.wait();
+    this.disconnect(this.a, [this.b]);
+    write();
+    this.wait();
+    for (const member of this.members)
+      if (!('rules: refused' in this.cluster.processes.statusOf(member).counts))
+        failure('NotRefused', `${member.name} has refused nothing.`);
+  }
+}
+
+const SCRIPTS: Readonly<Record<string, (stage: Stage) => void>> = {
+  'a refused write reverts, and nobody else holds it'(stage) {
+    stage.write(stage.a, [set(KEY, 'old')]);
+    stage.wait();
+    stage.onStep = (node) => node !== stage.writer && stage.expect('RefusedSeen', node, KEY, 'old');
+    stage.write(stage.writer, [set(KEY, BAD)]);
+    stage.wait();
+    stage.write(stage.writer, [set(KEY, 'throw')]);
+    stage.end('NotReverted', KEY, 'old');
+  },
+
+  'megabytes of offline batches are each allowed or refused whole'(stage) {
+    const pathsOf = (batch: number): Path[] => Array.from({ length: 7 }, (_, at) => register(`${batch}.${at}`));
+    const value = 'v'.repeat(10_000);
+    stage.disconnect(stage.writer);
+    for (let batch = 0; batch < 40; batch++)
+      stage.write(
+        stage.writer,
+        pathsOf(batch).map((path, at) => set(path, batch % 8 !== 0 && at === 6 ? BAD : value)),
+      );
+    stage.end('HalfRefused', KEY, '');
+    for (let batch = 0; batch < 40; batch++)
+      for (const path of pathsOf(batch))
+        stage.expect('HalfRefused', stage.b, path, batch % 8 === 0 ? value.slice(0, 40) : '');
+  },
+
+  'two members refuse one write, and one copy remains'(stage) {
+    stage.write(stage.a, [set(KEY, 'old')]);
+    stage.refuseTwice(() => stage.write(stage.writer, [set(KEY, BAD)]));
+    stage.end('Diverged', KEY, 'old');
+  },
+
+  'two members refuse one addition'(stage) {
+    stage.write(stage.writer, [addToCounter(KEPT_COUNT, 5)]);
+    stage.refuseTwice(() => stage.write(stage.writer, [addToCounter(KEPT_COUNT, TOO_MUCH)]));
+    stage.expect('Miscounted', stage.writer, KEPT_COUNT, '5');
+    stage.write(stage.writer, [addToCounter(KEPT_COUNT, 1)]);
+    stage.end('Miscounted', KEPT_COUNT, '6');
+  },
+
+  'two members refuse one reset, twice'(stage) {
+    stage.write(stage.writer, [addToCounter(KEPT_COUNT, 5)]);
+    stage.write(stage.a, [addToCounter(KEPT_COUNT, -2)]);
+    stage.wait();
+    stage.onStep = (node) => node !== stage.writer && stage.expect('Miscounted', node, KEPT_COUNT, '3');
+    for (let turn = 0; turn < 2; turn++) {
+      stage.refuseTwice(() => stage.write(stage.writer, [resetCounter(KEPT_COUNT)]));
+      stage.end('Miscounted', KEPT_COUNT, '3');
+    }
+  },
+
+  'an offline delete outlasts the refusals that it had not seen'(stage) {
+    stage.write(stage.a, [set(KEY, 'old')]);
+    stage.wait();
+    stage.disconnect(stage.other);
+    stage.write(stage.other, [removeRecord(KEY)]);
+    for (let turn = 0; turn < 2; turn++) {
+      stage.write(stage.writer, [set(KEY, BAD)]);
+      stage.wait();
+    }
+    stage.end('OtherUndone', KEY, '');
+  },
+
+  'a member that has deleted a value never shows its copy'(stage) {
+    stage.write(stage.a, [set(KEY, 'old')]);
+    stage.wait();
+    stage.disconnect(stage.b);
+    stage.write(stage.b, [removeRecord(KEY)]);
+    stage.write(stage.writer, [set(KEY, BAD)]);
+    stage.wait();
+    stage.onStep = (node) => node === stage.b && stage.expect('OtherUndone', node, KEY, '');
+    stage.end('OtherUndone', KEY, '');
+  },
+
+  'an offline reset outlasts a refused addition'(stage) {
+    const path = counter('n');
+    stage.write(stage.writer, [addToCounter(path, 5)]);
+    stage.wait();
+    stage.disconnect(stage.other);
+    stage.write(stage.other, [resetCounter(path)]);
+    stage.write(stage.writer, [addToCounter(path, TOO_MUCH)]);
+    stage.wait();
+    stage.write(stage.writer, [addToCounter(path, 2)]);
+    stage.wait();
+    stage.end('OtherUndone', path, '2');
+  },
+
+  'a delete that had not seen a value does not remove its copy'(stage) {
+    stage.write(stage.a, [set(KEY, 'first')]);
+    stage.wait();
+    stage.disconnect(stage.other);
+    stage.write(stage.a, [set(KEY, 'old')]);
+    stage.wait();
+    stage.write(stage.other, [removeRecord(KEY)]);
+    stage.write(stage.writer, [set(KEY, BAD)]);
+    stage.wait();
+    stage.end('OtherUndone', KEY, 'old');
+  },
+
+  'a copy loses against a write that would have beaten the original'(stage) {
+    stage.disconnect(stage.other);
+    stage.write(stage.a, [set(KEY, 'old')]);
+    stage.wait();
+    stage.write(stage.other, [set(KEY, 'new')]);
+    stage.wait();
+    stage.write(stage.writer, [set(KEY, BAD)]);
+    stage.wait();
+    stage.end('OtherUndone', KEY, 'new,old');
+  },
+
+  'a write that a leaf only forwards is not refused'(stage) {
+    stage.disconnect(stage.b);
+    stage.write(stage.a, [set(KEY, BAD)]);
+    stage.wait();
+    stage.disconnect(stage.writer);
+    stage.connect(stage.writer, stage.b);
+    stage.write(stage.writer, [set(KEPT, 'mine')]);
+    stage.wait(20_000);
+    stage.expect('Stalled', stage.b, KEPT, 'mine');
+    stage.expect('RefusedSeen', stage.b, KEY, '');
+    stage.end('OtherUndone', KEY, BAD);
+  },
+
+  'a refusal restores a value that the member had not received'(stage) {
+    stage.disconnect(stage.b);
+    stage.write(stage.a, [set(KEY, 'new')]);
+    stage.wait();
+    stage.disconnect(stage.writer);
+    stage.write(stage.writer, [set(KEY, BAD)]);
+    stage.connect(stage.writer, stage.b);
+    stage.wait(20_000);
+    stage.connectMembers();
+    stage.wait(45_000);
+    stage.end('OtherUndone', KEY, 'new');
+  },
+
+  'a delete without a tombstone is judged'(stage) {
+    stage.write(stage.a, [set(KEPT, 'old'), set(KEY, 'old'), addToCounter(KEPT_COUNT, 5)]);
+    stage.wait();
+    stage.disconnect(stage.writer);
+    stage.write(stage.writer, [removeRecord(KEPT), removeRecord(KEY), resetCounter(KEPT_COUNT)]);
+    const engine = engineOf(stage.writer);
+    for (const { actor, n } of engine.tombstones(10)) engine.dropTombstone(actor, n);
+    stage.end('NotReverted', KEPT, 'old');
+    stage.expect('NotReverted', stage.b, KEPT_COUNT, '5');
+    stage.expect('Stalled', stage.b, KEY, '');
+  },
+
+  'a delete by an empty record is judged'(stage) {
+    const { a, writer, cluster } = stage;
+    stage.write(a, [set(KEPT, 'old')]);
+    stage.write(writer, [set(KEY, 'first')]);
+    stage.wait();
+    stage.write(writer, [set(KEPT, 'unsent')]);
+    cluster.processes.syncAll(writer);
+    for (const direction of cluster.ways.under(writer.index, a.index))
+      for (let at = 0; at < direction.length; at++) {
+        const bytes = direction.at(at);
+        const emptied = bytes && withRecord(bytes, (record) => ({ ...record, entries: [] }));
+        if (emptied) direction.replace(at, emptied);
+      }
+    stage.end('NotReverted', KEPT, 'old');
+  },
+
+  'of two members with different rules, the one that refuses prevails'(stage) {
+    stage.write(stage.a, [set(ONLY_B, 'old')]);
+    stage.connect(stage.writer, stage.b);
+    stage.wait();
+    stage.disconnect(stage.a, [stage.b]);
+    stage.write(stage.writer, [set(ONLY_B, BAD)]);
+    stage.end('Diverged', ONLY_B, 'old');
+  },
+
+  'a leaf that left before the refusal gets its notice from another member'(stage) {
+    const { a, b, writer, cluster } = stage;
+    stage.connect(writer, b);
+    stage.disconnect(a, [b]);
+    stage.wait();
+    cluster.ways.hold(a.index, writer.index, true, cluster.nowMs);
+    stage.disconnect(writer, [b]);
+    stage.write(writer, [set(KEY, BAD)]);
+    stage.wait(500);
+    stage.disconnect(writer);
+    stage.connectMembers();
+    stage.wait(1_000 * 60);
+    stage.connect(writer, b);
+    stage.wait();
+    if (!engineOf(writer).hasRows(NOTICES, endOfPrefix(NOTICES))) failure('NotTold', 'The writer has no notice.');
+    stage.expect('NotReverted', writer, KEY, '');
+  },
+};
+
+export const RULE_SCRIPT_NAMES: readonly string[] = Object.keys(SCRIPTS);
+
+/** The seed chooses the delays. Throws `SimulationFailure`. */
+export const runRuleScript = (name: string, seed: number): void => SCRIPTS[name]?.(new Stage(seed));

@@ -1,0 +1,23 @@
+/** Write rules in the simulator. mutants.test.ts checks that these runs notice each broken law. */
+import { expect, test } from 'vitest';
+import { RULE_SCRIPT_NAMES, runRuleScript, simulateRules } from '../../src/testing/rule-scripts.ts';
+import { runs, SEED } from '../support/effort.ts';
+
+/** Seeds that once failed. */
+const KEPT = [85, 314, 439];
+
+test.each(RULE_SCRIPT_NAMES)('%s', { timeout: 60_000 }, (name) => {
+  expect(() => runRuleScript(name, 1)).not.toThrow();
+});
+
+test('the laws hold in random runs', { timeout: 300_000 }, () => {
+  const seeds = [...KEPT, ...Array.from({ length: runs(10) }, (_, at) => 1_000 * (SEED - 1) + at)];
+  const refusedCounts = seeds.map((seed) => {
+    try {
+      return simulateRules(seed).get('rules: refused') ?? 0;
+    } catch (error) {
+      throw new Error(`simulateRules(${seed}) failed.`, { cause: error });
+    }
+  });
+  expect(refusedCounts.filter((count) => count > 0).length).toBeGreaterThan(seeds.length / 2);
+});
