@@ -20,6 +20,7 @@ import { createLogger, type LogLevel, type Logger } from '../logging.ts';
 import { isTerminal, note, oneLine, paint, print, printJson } from '../output.ts';
 import { isLoopbackHost, ownCommand, reachableHosts, stopSignals, urlOf } from '../platform.ts';
 import { appUrlOf, inviteUrl, qrLines } from '../qr.ts';
+import { rulesIn } from '../rules-file.ts';
 import { wildcardHint } from '../wildcards.ts';
 
 export interface StartOptions {
@@ -50,6 +51,7 @@ export interface StartOptions {
   readonly swarm?: boolean;
   readonly durability: 'strict' | 'relaxed';
   readonly journal?: number;
+  readonly rules?: string;
   readonly logLevel: LogLevel;
   readonly json?: boolean;
 }
@@ -72,8 +74,9 @@ export async function start(given: StartOptions, version: string): Promise<void>
     const hint = wildcardHint(prefix, '--prefix');
     if (hint !== undefined) logger.warn({ prefix }, hint);
   }
+  const validate = options.rules === undefined ? undefined : await rulesIn(options.rules);
   const credentials = await credentialsOf({ ...options, keyNeeded: keyNeed(options) });
-  const store = await open(storeOptions(options, credentials, logger)).catch((error: unknown) => {
+  const store = await open({ ...storeOptions(options, credentials, logger), validate }).catch((error: unknown) => {
     credentials.giveUp();
     throw error;
   });

@@ -5,4 +5,5 @@ export { defineCollection, type Definition, type DefinitionOptions, type RowOf }
 export { counter, field, type Fields, type Input, type Patch, type Row, set, storedAs } from './fields.ts';
 export type { Query, QueryOptions } from './query.ts';
 export type { Problem } from './rows.ts';
+export { schemaRule, type SchemaRuleOptions } from './rule.ts';
 export type { Issue } from './validation.ts';

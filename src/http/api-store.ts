@@ -5,6 +5,7 @@
 import type { Place, ScanOptions } from '../../crdts/handles.ts';
 import type { TypeName } from '../../crdts/path.ts';
 import type { Value } from '../../crdts/value.ts';
+import type { Grant } from '../cluster/grants.ts';
 
 /** The result of a write. Resolves when the write is durable, with its dots and the members that acknowledged it. */
 export interface Writes extends PromiseLike<Written> {
@@ -22,8 +23,10 @@ export interface Written {
 export type Level = 'one' | 'two' | 'three' | 'quorum' | 'all' | number;
 
 export interface Waiting {
-  /** For logs and traces. */
-  readonly scope?: { readonly requestId: string; readonly traceparent: string | undefined } | undefined;
+  /** For logs and traces, and the caller's token for the write rules. */
+  readonly scope?:
+    | { readonly requestId?: string; readonly traceparent?: string | undefined; readonly token?: Grant | null }
+    | undefined;
   readonly timeoutMs?: number | undefined;
   readonly signal?: AbortSignal | undefined;
 }

@@ -43,6 +43,7 @@ const STATUS_OF_CODE: Readonly<Record<string, number>> = {
   BodyNotJson: 415,
   OutsideInterests: 421,
   NotPermitted: 403,
+  WriteRefused: 422,
   AnswerTooLarge: 422,
   DependencyMissing: 501,
   HeadersTooLarge: 431,

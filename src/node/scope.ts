@@ -1,4 +1,5 @@
 /** The request that an operation belongs to, for correlating its logs and traces. */
+import type { Grant } from '../cluster/grants.ts';
 import { check } from './checks.ts';
 
 export interface Scope {
@@ -9,6 +10,8 @@ export interface Scope {
    * span that is active at the call.
    */
   readonly traceparent?: string | undefined;
+  /** Internal: the token of an HTTP client, or null if it has none. The write rules then apply. */
+  readonly token?: Grant | null | undefined;
 }
 
 const isText = (value: unknown): boolean => value === undefined || (typeof value === 'string' && value.length <= 128);

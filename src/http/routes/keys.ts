@@ -118,6 +118,7 @@ const WRITE = {
 const WRITE_CODES = [
   ...DEMAND_CODES,
   'BatchTooLarge',
+  'WriteRefused',
   'InvalidValue',
   'Leaving',
   'OperationPending',
