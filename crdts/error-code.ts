@@ -141,5 +141,6 @@ export type ErrorCode =
   | 'ValueTooDeep'
   | 'ValueTooLarge'
   | 'VersionMismatch'
+  | 'WriteRefused'
   | 'WritesUnsent'
   | 'WrongKey';

@@ -55,6 +55,7 @@ export type { Storable, Value } from '../crdts/value.ts';
 export type { DetectorOptions } from './cluster/detector.ts';
 export type { MemberEntry, MemberStatus } from './cluster/membership.ts';
 export type { ListedToken, TokenEntry } from './cluster/tokens.ts';
+export type { ProposedWrite, Rule } from './replica/rules/rule.ts';
 export type { Receipt, ReplicatedOptions, Replication, Write } from './node/write.ts';
 export { type Compacted, compact, type CompactOptions } from './backup/compact.ts';
 export type { Lost } from './backup/salvage.ts';

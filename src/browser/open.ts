@@ -30,7 +30,7 @@ const randomBytes = (count: number): Uint8Array => crypto.getRandomValues(new Ui
  * - `InvalidOption` or `NotInBrowser` for bad options.
  * - `NotPermitted` for interests that the token does not cover.
  * - `StorageFull` or `StorageFailed` if the browser's storage fails.
- * - `ClusterMismatch`, `InterestsChanged` or `UserMismatch` if the options conflict with the existing store.
+ * - `ClusterMismatch` or `UserMismatch` if the options conflict with the existing store.
  *
  * If it throws, it holds no resources.
  */

@@ -45,6 +45,7 @@ import type { Entry, SentRecord } from '../../crdts/record.ts';
 import { holdsAll, type Prefixes } from './prefixes.ts';
 import { type Identity } from './identity.ts';
 import { NODES, pathOfNode, readRecord, REMOVALS } from './node-record.ts';
+import { NOTICES, noticesOf } from './notices.ts';
 import { isRevoked } from './revocations.ts';
 
 /** The claims of a token. */
@@ -143,6 +144,7 @@ export class LeafRights {
   }
 
   mayRead(path: Path): boolean {
+    if (path.startsWith(NOTICES)) return path.startsWith(noticesOf(this.#node));
     if (path.startsWith(SYSTEM)) return isWhoIsWho(path) && !this.#isOfAnotherLeaf(path.slice(NODES.length));
     return this.#prefixes === null || isUnder(this.#prefixes, path);
   }

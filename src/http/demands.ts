@@ -121,7 +121,8 @@ export async function writing(asking: Asking, write: Work): Promise<Answer> {
     // A write that does not wait logs nothing, so it needs the request's scope only if it is traced.
     const isPlain =
       w === undefined && operationId === undefined && !query.has('timeoutMs') && asking.traceparent === undefined;
-    return write(isPlain ? store : store.with({ w, operationId, ...waitingOf(asking) }));
+    const options: Waiting = isPlain ? {} : waitingOf(asking);
+    return write(store.with({ w, operationId, ...options, scope: { ...options.scope, token: caller.token } }));
   });
 }
 

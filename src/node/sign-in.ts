@@ -9,6 +9,7 @@
  *
  * Invariants: the function is never called in a loop without backoff. A token of another user is never used.
  */
+import { writableOf } from '../cluster/grants.ts';
 import { decodeUtf8 } from '../../crdts/bytes.ts';
 import { HearsayError } from '../../crdts/error.ts';
 import type { OrderedStore } from '../../crdts/store.ts';
@@ -49,6 +50,9 @@ export interface SignInStatus {
   readonly tokenId: string | null;
   /** When the current token expires. Null if it never does or there is none. */
   readonly expiresMs: number | null;
+  /** The key prefixes that the latest token may read, and those that it may write. They are known offline too. */
+  readonly read: readonly string[];
+  readonly write: readonly string[];
 }
 
 interface Saved {
@@ -134,6 +138,8 @@ export class SignIn {
       user: this.#user ?? null,
       tokenId: claims?.id ?? null,
       expiresMs: claims?.expiresMs ?? null,
+      read: this.#claims?.prefixes ?? [],
+      write: this.#claims === undefined ? [] : writableOf(this.#claims),
     };
   }
 

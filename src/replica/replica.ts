@@ -70,6 +70,7 @@ import type { Peer } from './peer.ts';
 import { Reach } from './reach.ts';
 import { Removals } from './removals.ts';
 import { Roster, TABLE_REQUEST } from './roster.ts';
+import type { Rules } from './rules/rules.ts';
 import type { WriterIds } from './writer-ids.ts';
 import { holdersOf, seenHere, sessionClock } from './seen.ts';
 import { Status } from './status.ts';
@@ -91,6 +92,8 @@ export class Replica implements ReplicaCore {
   readonly engine: Engine;
   readonly identity: Identity;
   readonly removals: Removals;
+  /** Undefined on a leaf. */
+  readonly rules: Rules | undefined;
   /** Null in a web page. */
   readonly wallClock: WallClock | null;
   readonly #core: Core;
@@ -200,6 +203,13 @@ export class Replica implements ReplicaCore {
       written: (path, dot) => this.#onWritten(path, dot),
     });
     this.#memberParts = memberParts;
+    if (options.role === 'member')
+      this.rules = memberParts?.rulesOf({
+        core: this.#core,
+        now: () => this.#now,
+        links: this.#links,
+        writing: this.#writing,
+      });
     this.#ownWriterId = options.role === 'leaf' ? new OwnWriterId({ core: this.#core, isEphemeral, hangUp }) : null;
     this.#writerIds = this.#ownWriterId !== null || memberParts === null ? null : new memberParts.Seats(this.#core);
     this.#replicationBacklog = new ReplicationBacklog(this.#core);
@@ -487,6 +497,7 @@ export class Replica implements ReplicaCore {
     if (before.entries === after.entries) return;
     this.#contents.changed(path, before, after);
     this.#baseMaker?.changed(path);
+    this.rules?.changed(path, before, after);
     const isSystem = path[0] === SYSTEM;
     // Eviction is not a change. Neither is a peer's removal of a record that is waiting for eviction.
     if (this.#holding.isEvicting || !(isSystem || this.#reach.holds(path))) return;
@@ -550,7 +561,13 @@ export class Replica implements ReplicaCore {
       completed: (source) => this.#caughtUp(source),
       copied: (source, records) => this.#contents.copied(source, records),
     };
-    const receiver = new Receiver(this.#core, link, intake, this.#memberParts?.LeafTrust ?? null);
+    const receiver = new Receiver(
+      this.#core,
+      link,
+      intake,
+      this.#memberParts?.LeafTrust ?? null,
+      this.rules?.gate(link, intake),
+    );
     // The hello carries the wall clock, so it counts as the first heartbeat.
     link.beatMs += 1_000 * this.#core.detector.heartbeatS;
     this.#links.add({ link, sender, receiver, traces: this.#core.role === 'member' ? new Traces() : null });
@@ -765,6 +782,7 @@ export class Replica implements ReplicaCore {
   }
 
   #onCompared(link: Link): void {
+    this.#links.get(link.id)?.receiver.gate?.compared();
     if (link.info?.role === 'member') this.#tombstones.chooseClock(link.info.node);
     if (link.peer.ahead.isEmpty) this.#caughtUp(link);
     if (link.isReady) this.#onReady(link);
@@ -851,6 +869,7 @@ export class Replica implements ReplicaCore {
     this.wallClock?.sweep(now);
     this.#expiry.sweep(now);
     this.#rescue.sweep();
+    this.rules?.sweep(now);
     this.#baseMaker?.advance(now);
     this.engine.prune();
   }

@@ -21,11 +21,12 @@ import type { Config, OpenOptions } from '../node/options.ts';
 import { Peers } from '../node/peers.ts';
 import { SignIn } from '../node/sign-in.ts';
 import { hex } from '../protocol/terms.ts';
-import { memberParts } from '../replica/member-parts.ts';
+import { memberPartsWith } from '../replica/member-parts.ts';
 import { destroyStore } from './destroying.ts';
 import { Inspector } from './inspector.ts';
 import { asksForFiles, startFiles } from './node-files.ts';
 import { observe } from './observation.ts';
+import { splitRules } from './rule-options.ts';
 import { serve } from './serving.ts';
 import { opened } from './observer.ts';
 import { Store } from './store.ts';
@@ -38,11 +39,12 @@ import { Store } from './store.ts';
  * - options: `InvalidOption`, or `NotPermitted` if the token does not cover `interests`;
  * - disk: `StorageLocked`, `DirectoryNotWritable`, `StorageFull`, `StorageTorn`, `FormatForeign`, `FormatTooNew`,
  *   `StorageUnavailable`, `StorageFailed`;
- * - conflict with the existing store: `ClusterMismatch`, `RoleChanged`, `InterestsChanged`, `UserMismatch`;
+ * - conflict with the existing store: `ClusterMismatch`, `RoleChanged`, `UserMismatch`;
  * - listening: `PortInUse`, `PortForbidden`, `AddressUnavailable`.
  */
 export async function open(options: OpenOptions): Promise<Store> {
-  const config = checkOptions(options);
+  const [rules, others] = splitRules(options);
+  const config = checkOptions(others);
   const { key, listen, dir } = config;
   // The working directory may change before `destroy`.
   const home = dir === null ? null : resolve(dir);
@@ -55,7 +57,7 @@ export async function open(options: OpenOptions): Promise<Store> {
     storage,
     hash: sha256,
     randomBytes,
-    memberParts,
+    memberParts: memberPartsWith(rules),
     founding: key === null ? undefined : hex(derive(key.sealPsk, 'hearsay cluster 1', 16)),
     spans,
     signIn: (options.token ?? options.user) === undefined ? undefined : (...parts) => new SignIn(...parts),

@@ -60,14 +60,20 @@ export class StoreHost implements Host<Write> {
   readonly #demand: Demand;
   readonly #drafting: Drafting;
   readonly #wallClock: Replica['wallClock'];
+  readonly #rules: Replica['rules'];
   /** The `Write` that the current batch will return. */
   #batch: Write | null = null;
 
   /** `demand` holds the default write options. */
-  constructor(node: Node, replica: Pick<Replica, 'engine' | 'identity' | 'removals' | 'wallClock'>, demand: Demand) {
+  constructor(
+    node: Node,
+    replica: Pick<Replica, 'engine' | 'identity' | 'removals' | 'wallClock' | 'rules'>,
+    demand: Demand,
+  ) {
     const { engine, identity, removals, wallClock } = (this.slot.observed = replica);
     this.#removed = removals.notes;
     this.#wallClock = wallClock;
+    this.#rules = replica.rules;
     this.#demand = demand.w === undefined ? NO_DEMAND : demand;
     this.#node = node;
     this.#meter = node.meter;
@@ -147,7 +153,8 @@ export class StoreHost implements Host<Write> {
 
   /** Removes a few records in one batch. Removes many in slices, unless the removal has to be a single batch. */
   #removeUnder(prefix: Path, demand: Demand): Write {
-    const isOneBatch = this.#batch !== null || demand.operationId !== undefined;
+    const isOneBatch =
+      this.#batch !== null || demand.operationId !== undefined || this.#rules?.applyTo(demand.scope?.token);
     const edits: Edit[] = [];
     let count = 0;
     for (const [path, entries] of this.scan(prefix, endOfPrefix(prefix))) {
@@ -219,6 +226,11 @@ export class StoreHost implements Host<Write> {
     const { w, timeoutMs, signal, operationId, scope } = demand;
     signal?.throwIfAborted();
     const copies = w === undefined ? 0 : this.#node.quorum.requiredCopies(w, 'w');
+    if (
+      operationId === undefined ||
+      (this.#rules?.applyTo(scope?.token) && !this.#operations.earlier(operationId, edits, this.nowMs()))
+    )
+      this.#rules?.check(edits, scope?.token, (path) => this.#read(path));
     const done =
       operationId === undefined
         ? this.#node.write(edits, write, follower)
