@@ -31,6 +31,8 @@ import { SYNC_PATH } from '../transport/contract.ts';
 export interface DevNodeOptions extends Omit<OpenOptions, 'listen'> {
   /** The node's own port on 127.0.0.1, for the command line and the HTTP API. Default: a free port. */
   readonly port?: number | undefined;
+  /** Called with the node's store each time it has started, for a backend that runs in Vite's server. */
+  readonly onOpen?: ((store: Store) => void) | undefined;
 }
 
 /** Not the default of `hearsay start`, which creates a cluster key there when it serves the build. */
@@ -96,7 +98,7 @@ function attach(server: Server, options: DevNodeOptions): void {
 /** Resolves to undefined if the node cannot start. The app then still loads, and works offline. */
 async function start(server: Server, bound: AddressInfo, given: DevNodeOptions): Promise<Store | undefined> {
   const { logger, root } = server.config;
-  const { port = 0, ...options } = given;
+  const { port = 0, onOpen, ...options } = given;
   try {
     await stopped;
     const { open } = await import('../store/open.ts');
@@ -111,6 +113,7 @@ async function start(server: Server, bound: AddressInfo, given: DevNodeOptions):
     logger.info(`  ➜  hearsay: npx hearsay ls --url ${store.port}`);
     if (options.key === undefined && !/^(127\.|::1$)/.test(bound.address))
       logger.warn('  ➜  hearsay: every device that reaches this server can read and write its data.');
+    queueMicrotask(() => onOpen?.(store));
     return store;
   } catch (error) {
     logger.error(`hearsay: the node did not start, so pages will not sync. ${(error as Error).message}`);

@@ -31,10 +31,18 @@ export const VITE = join(repository, 'node_modules', 'vite', 'bin', 'vite.js');
 /** Vitest's NODE_ENV would turn a production build into a development one. */
 export const appEnvironment = { ...process.env, NODE_ENV: undefined, NO_COLOR: '1' };
 
-/** Runs the app's `dev` script on a free port. Resolves when Vite and the node both listen. */
-export async function startDev(app: string): Promise<{ origin: string; nodePort: string }> {
-  const args = [VITE, '--host', '127.0.0.1', '--port', '0'];
-  const child = spawn(process.execPath, args, { cwd: app, env: appEnvironment, stdio: ['pipe', 'pipe', 'inherit'] });
+/** Runs the app's `dev` script, or another command of Vite, on a free port. Resolves when Vite and the node both listen. */
+export async function startDev(
+  app: string,
+  command: readonly string[] = [],
+  variables = {},
+): Promise<{ origin: string; nodePort: string }> {
+  const args = [VITE, ...command, '--host', '127.0.0.1', '--port', '0'];
+  const child = spawn(process.execPath, args, {
+    cwd: app,
+    env: { ...appEnvironment, ...variables },
+    stdio: ['pipe', 'pipe', 'inherit'],
+  });
   const ended = once(child, 'exit');
   later(() => child.kill() && ended);
   let output = '';

@@ -1,0 +1,102 @@
+import { HearsayError } from 'hearsay';
+import { refusedWrites, withheldWrites } from 'hearsay/accounts';
+import { useCollection, useLive, useQuery, useStatus, useStore } from 'hearsay/react';
+import { useState } from 'react';
+import { call } from './api.ts';
+import { items, prefixOf, TEAM } from './schema.ts';
+
+export function App({ user }: { user: string }) {
+  const store = useStore();
+  const sync = useStatus((status) => status.sync);
+  const isSignInNeeded = useStatus((status) => status.signIn?.isNeeded);
+  const isInTeam = useStatus((status) => status.signIn?.write.includes(TEAM));
+
+  async function signInAgain() {
+    await call('sign-in', user);
+    await store.renewToken();
+  }
+
+  async function signOut() {
+    try {
+      await store.destroy();
+    } catch (error) {
+      if (!(error instanceof HearsayError && error.code === 'WritesUnsent')) throw error;
+      if (!confirm('Some changes are only on this device. Discard them?')) return;
+      await store.destroy({ isForced: true });
+    }
+    await call('sign-out');
+  }
+
+  return (
+    <main>
+      <header>
+        <span role="status">{`${user}: ${sync === 'cut off' ? 'offline' : sync}`}</span>
+        {isSignInNeeded && <button onClick={() => void signInAgain()}>Sign in again</button>}
+        <button onClick={() => void signOut()}>Sign out</button>
+      </header>
+      <NotSaved />
+      <List title="Private" prefix={prefixOf(user)} />
+      {isInTeam && <List title="Team" prefix={TEAM} />}
+      {isInTeam && <Form label="Team member" button="Remove" submit={(name) => call('remove', name)} />}
+    </main>
+  );
+}
+
+function List({ title, prefix }: { title: string; prefix: string }) {
+  const list = useCollection(items.under(prefix));
+  const rows = useQuery(items.under(prefix));
+  return (
+    <section aria-label={title}>
+      <h2>{title}</h2>
+      <Form label={`${title} item`} button="Add" submit={(text) => list.insert({ text })} />
+      <ul>
+        {rows.map(({ id, text }) => (
+          <li key={id}>
+            <span>{text}</span>
+            <button onClick={() => void list.delete(id)}>Delete</button>
+          </li>
+        ))}
+      </ul>
+    </section>
+  );
+}
+
+/** Shows the writes that a rule has refused, and those that the token has stopped allowing. */
+function NotSaved() {
+  const store = useStore();
+  const [refused, withheld] = [refusedWrites(store), withheldWrites(store)];
+  const writes = [
+    ...useLive(refused).map((write) => ({ ...write, list: refused })),
+    ...useLive(withheld).map((write) => ({ ...write, list: withheld, reason: 'You have left the team.' })),
+  ];
+  if (writes.length === 0) return null;
+  return (
+    <div role="alert">
+      {writes.map(({ id, fields, value, reason }) =>
+        fields[0] === 'text' && typeof value === 'string' ? <p key={id}>{`Not saved: “${value}”. ${reason}`}</p> : null,
+      )}
+      <button onClick={() => writes.forEach(({ id, list }) => void list.dismiss(id))}>Dismiss</button>
+    </div>
+  );
+}
+
+export function Form({ label, button, submit }: { label: string; button: string; submit: (text: string) => unknown }) {
+  const [error, setError] = useState('');
+  async function run(text: string) {
+    try {
+      setError('');
+      if (text !== '') await submit(text);
+    } catch (error) {
+      setError((error as Error).message);
+    }
+  }
+  return (
+    <>
+      <form action={(form) => void run((form.get('text') as string).trim())}>
+        <input name="text" aria-label={label} placeholder={label} autoComplete="off" />
+        <button>{button}</button>
+      </form>
+      {error !== '' && <p role="alert">{error}</p>}
+    </>
+  );
+}

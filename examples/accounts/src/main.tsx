@@ -1,0 +1,43 @@
+import { open } from 'hearsay';
+import { StoreProvider } from 'hearsay/react';
+import { StrictMode, useEffect, useState } from 'react';
+import { createRoot } from 'react-dom/client';
+import { App, Form } from './App.tsx';
+import { call } from './api.ts';
+
+function Root() {
+  // The name is kept on the device, so that the app opens offline.
+  const [user, setUser] = useState(localStorage.getItem('user'));
+  useEffect(() => {
+    const follow = () => setUser(localStorage.getItem('user'));
+    addEventListener('storage', follow);
+    return () => removeEventListener('storage', follow);
+  }, []);
+
+  async function signIn(name: string) {
+    await call('sign-in', name);
+    localStorage.setItem('user', name);
+    setUser(name);
+  }
+  if (user === null) return <Form label="Your name" button="Sign in" submit={signIn} />;
+
+  const openStore = async () => {
+    const store = await open({ name: 'lists', user, join: [location.origin], token: () => call('token') });
+    return store.on('destroyed', () => {
+      localStorage.removeItem('user');
+      setUser(null);
+    });
+  };
+  return (
+    <StoreProvider key={user} store={openStore}>
+      <App user={user} />
+    </StoreProvider>
+  );
+}
+
+createRoot(document.getElementById('root')!).render(
+  <StrictMode>
+    <h1>Lists</h1>
+    <Root />
+  </StrictMode>,
+);
