@@ -564,6 +564,8 @@ describe('the routes', () => {
     'GET /v1/tokens': (c) => c.tokens(),
     'POST /v1/tokens': (c) => c.createToken({ name: 'a', mode: 'read' }),
     'DELETE /v1/tokens/{id}': (c) => c.revokeToken('a'),
+    'POST /v1/user-tokens': (c) => c.issueToken({ user: 'a', write: ['a/'] }),
+    'POST /v1/user-tokens/revoke': (c) => c.revokeUser('a'),
     // Asked by the command line, and by pages before they have a token.
     'POST /v1/invitations': (c) => c.request('POST', '/v1/invitations', { body: {} }),
     'POST /v1/invitations/redeem': (c) => c.request('POST', '/v1/invitations/redeem', { body: { code: 'hi1_a' } }),

@@ -106,7 +106,8 @@ test('every code in the sources is in the document', () => {
 
 test('every code in the document is in the sources', () => {
   const texts = new Set(sources.flatMap(({ path, nodes }) => (path === UNION ? [] : nodes.map(textOf))));
-  expect([...listed].filter((code) => !texts.has(code) && !statuses.has(code))).toEqual([]);
+  // Nothing raises this one. It stays in the type, so that programs which compare with it still compile.
+  expect([...listed].filter((code) => !texts.has(code) && !statuses.has(code))).toEqual(['InterestsChanged']);
 });
 
 test('the document has the statuses of the HTTP API', () => {
