@@ -14,6 +14,9 @@
  *
  * ⚑ write-off: only a member that vouches completes the debt. It has heard from every other member since the loss, so
  * it has each of the leaf's events that any member has. While a member is down, none vouches.
+ *
+ * Known race: a member can acknowledge the new node record before it has advertised an earlier write of the leaf. Two
+ * members then differ with equal clocks.
  */
 import { Reader, Writer } from '../../crdts/bytes.ts';
 import { Clock } from '../../crdts/clock.ts';
