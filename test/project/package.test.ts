@@ -21,7 +21,7 @@ import { headingsOf, linksOf, namedIn } from '../support/markdown.ts';
 const papers = ['CHANGELOG.md', 'CONTRIBUTING.md', 'LICENSE', 'README.md', 'package.json', 'src/browser/LICENSE'];
 /** What may be in the package besides its papers: the compiled files, their sources, and what the documents lead to. */
 const contents =
-  /^(dist\/(crdts|src|bin)\/.+\.(js|js\.map|d\.ts)|dist\/browser\/.+\.js|(crdts|src|bin|examples)\/.+\.ts|examples\/(shopping|todo|notes)\/.+|docs\/.+\.md|ops\/.+)$/;
+  /^(dist\/(crdts|src|bin)\/.+\.(js|js\.map|d\.ts)|dist\/browser\/.+\.js|(crdts|src|bin|examples)\/.+\.ts|examples\/(accounts|notes|shopping|todo)\/.+|docs\/.+\.md|ops\/.+)$/;
 
 /** Each one is somebody else's code in every user's process. */
 const runtimeDependencyCountMax = 8;
