@@ -26,7 +26,7 @@ function planOf(mode: string): Plan {
 /** Starts the longest files first, so that no worker is left alone with one at the end. */
 class LongFirst extends BaseSequencer {
   override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
-    const first = ['test/testing/simulator.test.ts', ...LONG];
+    const first = ['test/testing/mutants.test.ts', 'test/testing/simulator.test.ts', ...LONG];
     const rank = ({ moduleId }: TestSpecification): number => {
       const index = first.findIndex((file) => moduleId.endsWith(`/${file}`));
       return index === -1 ? first.length : index;

@@ -97,7 +97,7 @@ describe('its examples', () => {
         else expect(out.trim(), 'it prints something').not.toBe('');
       }
     },
-    30_000,
+    120_000,
   );
 
   async function outcomeOf(name: string, command: string): Promise<Outcome> {

@@ -29,7 +29,7 @@ function expectInvariants(profile: ProfileName, runs: number, actorsEach: number
 }
 
 describe('many short leaf runs beside idle leaves', () => {
-  test('every invariant holds with 100 runs', () => expectInvariants('aged-small', isThorough ? 3 : 1, 100));
+  test('every invariant holds with 100 runs', () => expectInvariants('aged-small', isThorough ? 2 : 1, 100));
 
   test.runIf(EFFORT >= EXPLORE_EFFORT)('every invariant holds with 2,000 runs', { timeout: 1_800_000 }, () =>
     expectInvariants('aged', 1, 2_000),

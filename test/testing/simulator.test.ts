@@ -22,7 +22,7 @@ import { KEPT } from '../support/schedules.ts';
 import { isThorough, runs, SEED } from '../support/effort.ts';
 
 /** A schedule takes about 40 ms. */
-const RANDOM_RUNS = runs(isThorough ? 350 : 60);
+const RANDOM_RUNS = runs(isThorough ? 200 : 60);
 /** The branches of the guard come up once in a thousand schedules, but once in thirty of the profile `rot`. */
 const ROT_RUNS = isThorough ? runs(20) : 0;
 

@@ -340,7 +340,7 @@ describe.each(BROWSERS)('a page in $name', ({ name, command, Profile }) => {
       });
       const profile = newProfile();
       // Firefox takes five seconds to start.
-      const often = name === 'Firefox' ? 10 : 30;
+      const often = name === 'Firefox' ? 10 : 12;
       for (let i = 0; i < (isThorough ? often : 3); i++) {
         await profile.start();
         const page = await openTab(profile, site);

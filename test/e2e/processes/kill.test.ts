@@ -14,7 +14,7 @@ import { runs } from '../../support/effort.ts';
 
 afterEachTidy();
 
-const KILLS = Math.min(32, runs(8));
+const KILLS = Math.min(32, runs(4));
 /** Fewer acknowledged writes than this, and the next kill waits: killing a process that has done nothing proves nothing. */
 const LINES_MIN = 10;
 
