@@ -248,6 +248,8 @@ test('hearsay start --rules loads a module, and does not start without a rule', 
     code: 2,
     err: expect.stringContaining('exports no rule'),
   });
-  const register = new Client((await startNode([...args, good])).url).register('a');
+  const node = await startNode([...args, good]);
+  later(() => node.stop());
+  const register = new Client(node.url).register('a');
   expect([await outcomeOf(register.set('bad')), await outcomeOf(register.set('good'))]).toEqual(['WriteRefused', 'ok']);
 });
