@@ -555,6 +555,28 @@ describe('lmdb: failure', () => {
     await reader.close();
   });
 
+  // lmdb 3.5.6 wrote its error message past the end of a buffer, which aborted the process.
+  test('a full disk during a checkpoint of large values does not crash the process or lose data', async () => {
+    const dir = temporaryDir();
+    if (!mount(['-t', 'tmpfs', '-o', 'size=100m', 'tmpfs', dir], dir)) {
+      return leftOut('only root on Linux can mount a small file system');
+    }
+    const filler = join(dir, 'filler');
+    for (const round of [1, 2, 3]) {
+      const storage = await openStore({ dir: join(dir, 'data') });
+      for (let i = 0; i < 70; i++) {
+        storage.put(`key${round}-${i}`, new Uint8Array(100_000));
+        await storage.commit();
+      }
+      expect(() => writeFileSync(filler, new Uint8Array(100 * 2 ** 20))).toThrow(/ENOSPC/);
+      await expect(storage.close()).rejects.toMatchObject({ code: 'StorageFull' });
+      rmSync(filler);
+    }
+    const reader = await openStore({ dir: join(dir, 'data') });
+    expect(Array.from(reader.range('key', 'kez')).length).toBe(210);
+    await reader.close();
+  });
+
   test('no room to compact or to restore: StorageFull, of the directory that was named, and nothing is left', async () => {
     const dir = temporaryDir();
     if (!mount(['-t', 'tmpfs', '-o', 'size=2500k', 'tmpfs', dir], dir)) {
