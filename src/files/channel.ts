@@ -101,11 +101,11 @@ export class Channel {
     };
   }
 
-  #answered({ id, code, message, ...answer }: FileHeader, bytes: Uint8Array): void {
+  #answered({ id, code, message, facts, ...answer }: FileHeader, bytes: Uint8Array): void {
     const call = this.#sent.get(id);
     if (call === undefined) return;
     this.#sent.delete(id);
-    if (typeof code === 'string') return call.reject(new HearsayError(code, String(message)));
+    if (typeof code === 'string') return call.reject(new HearsayError(code, String(message), { ...(facts as object) }));
     // Only chunks show the speed of the network.
     if (this.#movedMs - call.sentMs > ANSWER_MS) this.#window = Math.ceil(this.#window / 2);
     else if ('index' in call.request) this.#window = Math.min(this.#window + 1, REQUESTS_MAX);

@@ -79,7 +79,9 @@ export class Members {
   #mayPass(error: unknown): error is HearsayError {
     if (hasCode(error, ['FileUnavailable', 'Overloaded', 'RecordDamaged'])) return true;
     const isRemote = this.#access.ask === undefined && error instanceof HearsayError;
-    return isRemote && !hasCode(error, ['NotPermitted', 'InvalidRequest', 'TokenExpired', 'TokenRevoked']);
+    return (
+      isRemote && !hasCode(error, ['NotPermitted', 'WriteRefused', 'InvalidRequest', 'TokenExpired', 'TokenRevoked'])
+    );
   }
 
   #routes(): Route[] {

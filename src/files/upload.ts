@@ -49,7 +49,7 @@ export function upload(members: Members, outgoing: Outgoing, wait: Wait, sent: (
   const { key, description, hashes, blockAt } = outgoing;
   const id = idOf(key, description);
   return members.attempt(key, wait, async (ask) => {
-    const { count = 0 } = await ask({ ...id, type: 'begin' }, hashes);
+    const { count = 0 } = await ask({ ...id, type: 'begin', description }, hashes);
     const writes: Promise<number>[] = [];
     const awaitOldest = async (): Promise<void> => sent(await (writes.shift() as Promise<number>));
     let chunks: Uint8Array[] = [];

@@ -7,10 +7,11 @@
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Edit, Engine } from '../../crdts/engine.ts';
-import { HearsayError } from '../../crdts/error.ts';
+import { HearsayError, hasCode } from '../../crdts/error.ts';
 import { endOfPrefix, type Path } from '../../crdts/path.ts';
 import { type Entry, NO_BYTES } from '../../crdts/record.ts';
 import { registerValue, removeRecord, setRegister } from '../../crdts/types/register.ts';
+import type { Grant } from '../cluster/grants.ts';
 import {
   CHUNK_BYTES,
   type ContentsId,
@@ -23,6 +24,8 @@ import {
   HASH_BYTES,
 } from '../protocol/files.ts';
 import { unreachable } from '../protocol/unreachable.ts';
+import type { Replica } from '../replica/replica.ts';
+import { FileAllowance } from './file-allowance.ts';
 import {
   chunkPath,
   copiesOf,
@@ -48,9 +51,13 @@ const MEMBERS_CACHE_MS = 500;
 /** Records removed per batch. Each has to be read, so a larger batch would delay other work. */
 const REMOVAL_RECORDS = 16;
 
+/** The token of the leaf that asks, or null if it has none. Undefined stands for the member's own program. */
+type Asker = Grant | null | undefined;
+
 export class FileContents {
   readonly #node: Node;
   readonly #engine: Engine;
+  readonly #allowance = new FileAllowance();
   #aheadCount = 0;
   /** Chunk writes that wait for their turn. Each caller has at most `REQUESTS_MAX` of them. */
   readonly #queue: (() => void)[] = [];
@@ -62,23 +69,23 @@ export class FileContents {
   }
 
   /**
-   * Does not check permissions. Throws `FileUnavailable` if this member lacks the contents or has discarded the
-   * upload, `InvalidRequest`, and the errors of a read or write.
+   * Applies the write rules and the quota, but does not check permissions. Throws `FileUnavailable` if this member lacks
+   * the contents or has discarded the upload, `WriteRefused`, `InvalidRequest`, and the errors of a read or write.
    */
-  async ask(request: FileRequest, bytes: Uint8Array = NO_BYTES): Promise<FileAnswer> {
+  async ask(request: FileRequest, bytes: Uint8Array = NO_BYTES, asker?: Asker): Promise<FileAnswer> {
     if (this.#node.state !== 'open')
       throw this.#node.failure ?? new HearsayError('StorageClosed', 'The store is closed. Open it again.');
     switch (request.type) {
       case 'begin':
-        return { count: await this.#begin(request, bytes) };
+        return { count: await this.#begin(request, bytes, descriptionIn(request.description), asker) };
       case 'write':
         await this.#inTurn(() => this.#write(request, request.index, bytes));
         return {};
       case 'commit':
-        await this.#commit(request, descriptionIn(request.description) as FileDescription);
+        await this.#commit(request, descriptionIn(request.description) as FileDescription, asker);
         return {};
       case 'cancel':
-        await this.#cancel(request, request.deletes);
+        await this.#cancel(request, request.deletes, asker);
         return {};
       case 'current':
         return { isCurrent: this.#descriptionAt(request.key)?.file === request.file };
@@ -92,19 +99,53 @@ export class FileContents {
   }
 
   /** Returns the number of chunks that are stored already. */
-  async #begin(id: ContentsId, hashes: Uint8Array): Promise<number> {
+  async #begin(
+    id: ContentsId,
+    hashes: Uint8Array,
+    description: FileDescription | undefined,
+    asker: Asker,
+  ): Promise<number> {
     const { key, file, hash } = id;
     const count = hashes.length / HASH_BYTES;
     if (!Number.isInteger(count) || count > chunkCountOf(FILE_BYTES_MAX) || hashOf(hashes).toString('hex') !== hash)
       throw invalid('The hash list does not match the file.');
+    if (description !== undefined && chunkCountOf(description.size) !== count)
+      throw invalid('The size does not match the contents.');
     // Refuse an invalid key before storing anything.
     descriptionPath(key);
     const copy = this.#ownCopy(id);
     if (this.#headerOf(copy)?.state === 'removing') await this.remove(copy);
-    if (this.#headerOf(copy) !== undefined) return this.#storedCount(copy, count);
-    const header: Header = { key, file, count, state: 'uploading' };
-    await this.#node.write([setRegister(copy, header, 0), setRegister(hashListPath(copy), hashes, 0)]);
+    const known = this.#headerOf(copy);
+    if (known?.state === 'committed') return this.#storedCount(copy, count);
+    if (description !== undefined && !this.#isOutdated(key, description))
+      this.#judge(setRegister(descriptionPath(key), description, 0), asker);
+    const header: Header = known ?? {
+      key,
+      file,
+      count,
+      ...(description && { size: description.size }),
+      state: 'uploading',
+    };
+    if (asker) this.#allowance.admit(copy, key, header.size ?? count * CHUNK_BYTES, asker);
+    if (known !== undefined) return this.#storedCount(copy, count);
+    try {
+      await this.#node.write([setRegister(copy, header, 0), setRegister(hashListPath(copy), hashes, 0)]);
+    } catch (error) {
+      this.#allowance.freed(copy);
+      throw error;
+    }
     return 0;
+  }
+
+  /** Throws `WriteRefused`. */
+  #judge(edit: Edit, asker: Asker): void {
+    const read = (path: Path): readonly Entry[] => this.#engine.read(path).entries;
+    this.#node.change((replica) => (replica as Replica).rules?.check([edit], asker, read));
+  }
+
+  /** An upload that waited offline does not replace a file that was stored after it. */
+  #isOutdated(key: string, { storedMs }: FileDescription): boolean {
+    return (this.#descriptionAt(key)?.storedMs ?? 0) > storedMs;
   }
 
   #storedCount(copy: Path, count: number): number {
@@ -132,11 +173,12 @@ export class FileContents {
 
   async #write(id: ContentsId, index: number, chunk: Uint8Array): Promise<void> {
     const copy = this.#ownCopy(id);
-    this.#uploadAt(copy);
+    const { size = Number.POSITIVE_INFINITY } = this.#uploadAt(copy);
     if (this.#has(chunkPath(copy, index))) return;
     const expected = this.#bytesAt(hashListPath(copy))?.subarray(index * HASH_BYTES, (index + 1) * HASH_BYTES);
     if (chunk.length > CHUNK_BYTES || !hashOf(chunk).equals(expected ?? NO_BYTES))
       throw new HearsayError('FileCorrupt', 'A chunk does not match its hash. The file changed while it was read.');
+    if (index * CHUNK_BYTES + chunk.length > size) throw invalid('The size does not match the contents.');
     if (index > 0 && !this.#has(chunkPath(copy, index - 1))) throw unavailable('An earlier chunk is missing.');
     await this.#store([setRegister(chunkPath(copy, index), chunk, 0)]);
   }
@@ -163,7 +205,7 @@ export class FileContents {
     return this.#connected.nodes;
   }
 
-  async #commit(id: ContentsId, description: FileDescription): Promise<void> {
+  async #commit(id: ContentsId, description: FileDescription, asker: Asker): Promise<void> {
     const copy = this.#ownCopy(id);
     const header = this.#uploadAt(copy);
     // A retry must not bring back a file that was deleted after the first commit.
@@ -172,15 +214,27 @@ export class FileContents {
     if (last === undefined) throw unavailable('The upload is incomplete.');
     if (description.size !== Math.max(0, header.count - 1) * CHUNK_BYTES + last.length)
       throw invalid('The size does not match the contents.');
-    // An upload that waited offline does not replace a file that was stored after it.
-    if ((this.#descriptionAt(id.key)?.storedMs ?? 0) > description.storedMs) return this.remove(copy);
-    const committed: Header = { ...header, state: 'committed' };
-    await this.#store([setRegister(descriptionPath(id.key), description, 0), setRegister(copy, committed, 0)]);
+    if (this.#isOutdated(id.key, description)) return this.remove(copy);
+    const describe = setRegister(descriptionPath(id.key), description, 0);
+    try {
+      // Other writes may have used up the quota since the upload began.
+      this.#judge(describe, asker);
+    } catch (error) {
+      if (hasCode(error, ['WriteRefused'])) await this.remove(copy);
+      throw error;
+    }
+    const committed: Header = { ...header, size: description.size, state: 'committed' };
+    await this.#store([describe, setRegister(copy, committed, 0)]);
+    this.#allowance.committed(copy);
   }
 
-  async #cancel(id: ContentsId, deletes: readonly string[]): Promise<void> {
+  async #cancel(id: ContentsId, deletes: readonly string[], asker: Asker): Promise<void> {
     const isDeleted = (entry: Entry): boolean => deletes.some((file) => file === fileIn(entry));
-    if (deletes.length > 0) await this.#node.write([removeEntries(descriptionPath(id.key), isDeleted)]);
+    if (deletes.length > 0) {
+      const edit = removeEntries(descriptionPath(id.key), isDeleted);
+      this.#judge(edit, asker);
+      await this.#node.write([edit]);
+    }
     const copy = this.#ownCopy(id);
     if (this.#headerOf(copy)?.state === 'uploading') await this.remove(copy);
   }
@@ -189,6 +243,7 @@ export class FileContents {
   async remove(copy: Path): Promise<void> {
     const header = this.#headerOf(copy);
     if (header === undefined) return;
+    this.#allowance.freed(copy);
     if (header.state !== 'removing') await this.#node.write([setRegister(copy, { ...header, state: 'removing' }, 0)]);
     const paths = Array.from({ length: header.count }, (_, index) => chunkPath(copy, index));
     paths.push(hashListPath(copy), copy);

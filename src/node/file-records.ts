@@ -2,7 +2,7 @@
  * How a member stores the contents of files: as system records. Members replicate, repair and back up those like any
  * other record, and never send them to a leaf. Older versions do the same without knowing what they are.
  *
- *     SYSTEM f <place> <owner>           the header: key, file id, number of chunks, state
+ *     SYSTEM f <place> <owner>           the header: key, file id, number of chunks, size, state
  *     SYSTEM F <place> <owner> h         the hash list
  *     SYSTEM F <place> <owner> <index>   a chunk
  *
@@ -29,6 +29,8 @@ export type Header = {
   readonly key: string;
   readonly file: string;
   readonly count: number;
+  /** In bytes. Absent if an earlier version wrote the header, or began the upload and has not committed it. */
+  readonly size?: number;
   readonly state: 'uploading' | 'committed' | 'removing';
 };
 

@@ -118,11 +118,14 @@ export class FileServer {
       const { header, bytes } = decodeFileMessage(message);
       if (typeof header['id'] !== 'number') return null;
       id = header['id'];
-      const { bytes: payload, ...answer } = await this.#contents.ask(this.#admit(header, grant), bytes);
+      const { bytes: payload, ...answer } = await this.#contents.ask(this.#admit(header, grant), bytes, grant ?? null);
       return encodeFileMessage({ id, ...answer }, payload);
     } catch (error) {
       if (id === undefined) return null;
-      if (error instanceof HearsayError) return encodeFileMessage({ id, code: error.code, message: error.message });
+      if (error instanceof HearsayError) {
+        const { code, message, facts } = error;
+        return encodeFileMessage({ id, code, message, ...(code === 'WriteRefused' && { facts }) });
+      }
       this.#logger.error({ reason: (error as Error).stack }, 'cannot answer a file request');
       return encodeFileMessage({ id, code: 'InternalError', message: 'The request could not be handled.' });
     }

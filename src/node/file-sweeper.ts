@@ -14,11 +14,12 @@ import type { Engine } from '../../crdts/engine.ts';
 import { endOfPrefix, type Path } from '../../crdts/path.ts';
 import { type Entry, ofKind } from '../../crdts/record.ts';
 import { wallMsOf } from '../../crdts/timestamp.ts';
-import { byPrecedence } from '../../crdts/types/register.ts';
+import { byPrecedence, decodeValue } from '../../crdts/types/register.ts';
+import { descriptionIn } from '../protocol/files.ts';
 import type { Pace } from '../protocol/terms.ts';
 import { idle, type Timer } from '../system/timers.ts';
 import { type FileContents, removeEntries } from './file-contents.ts';
-import { chunkPath, descriptionPath, fileIn, HEADERS, type Header, headerIn, ownerOf } from './file-records.ts';
+import { chunkPath, copiesOf, descriptionPath, HEADERS, type Header, headerIn, ownerOf } from './file-records.ts';
 import type { Logger } from './logger.ts';
 import type { Node } from './node.ts';
 
@@ -119,7 +120,7 @@ export class FileSweeper {
 
   #isDue(copy: Path, header: Header, entries: readonly Entry[]): boolean {
     if (header.state === 'removing') return true;
-    if (this.#isDescribed(header) || !this.#isRemoved(entries)) {
+    if (this.#isDescribed(copy, header) || !this.#isRemoved(entries)) {
       this.#unused.delete(copy);
       return false;
     }
@@ -139,11 +140,19 @@ export class FileSweeper {
     return !this.#node.isDoubtful && ofKind(entries, 'live').every(isReplaced);
   }
 
-  /** Whether the key describes this file. Deletes a description that has lost to a concurrent value. */
-  #isDescribed({ key, file }: Header): boolean {
+  /**
+   * Whether the key describes this copy. A description with another hash or a smaller size does not, because quotas
+   * count its size. Deletes a description that has lost to a concurrent value.
+   */
+  #isDescribed(copy: Path, { key, file, size = 0 }: Header): boolean {
     const path = descriptionPath(key);
     const values = ofKind(this.#engine.read(path).entries, 'live').toSorted(byPrecedence);
-    const isOwn = (entry: Entry): boolean => fileIn(entry) === file;
+    const isOwn = ({ kind, body }: Entry): boolean => {
+      const description = kind === 'live' ? descriptionIn(decodeValue(body)) : undefined;
+      return (
+        description?.file === file && description.size >= size && copy.startsWith(copiesOf({ ...description, key }))
+      );
+    };
     const rank = values.findIndex(isOwn);
     if (rank <= 0) return rank === 0;
     // The loser takes the place of a winner that expires.

@@ -54,8 +54,10 @@ export interface ContentsId {
 }
 
 export type FileRequest = ContentsId &
+  /** `description` lets the member refuse the file before it is sent. Earlier versions omit it. */
   (
-    | { readonly type: 'begin' | 'hashes' | 'current' }
+    | { readonly type: 'begin'; readonly description?: FileDescription }
+    | { readonly type: 'hashes' | 'current' }
     | { readonly type: 'write' | 'read'; readonly index: number }
     | { readonly type: 'commit'; readonly description: FileDescription }
     /** Frees an unfinished upload. Also deletes the key if it describes one of the files in `deletes`. */
@@ -108,21 +110,25 @@ export function requestIn(header: FileHeader): FileRequest | undefined {
 function hasValidFields(request: FileRequest): boolean {
   switch (request.type) {
     case 'begin':
+      return request.description === undefined || isDescribed(request, request.description);
     case 'hashes':
     case 'current':
       return true;
     case 'write':
     case 'read':
       return isUpTo(chunkCountOf(FILE_BYTES_MAX) - 1, request.index);
-    case 'commit': {
-      const description = descriptionIn(request.description);
-      return description?.file === request.file && description.hash === request.hash;
-    }
+    case 'commit':
+      return isDescribed(request, request.description);
     case 'cancel':
       return Array.isArray(request.deletes) && request.deletes.length <= CANCELLED_IDS_MAX;
     default:
       return false;
   }
+}
+
+function isDescribed({ file, hash }: ContentsId, value: unknown): boolean {
+  const description = descriptionIn(value);
+  return description?.file === file && description.hash === hash;
 }
 
 /** `F`. No sync message starts with it. */

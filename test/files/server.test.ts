@@ -85,6 +85,17 @@ test('only a complete upload with matching hashes and size is committed', async 
   expect([...member.keys()]).toEqual([id.key]);
 });
 
+test('an upload cannot exceed the size that it announced', async () => {
+  const ask = await connect(await openMember({ pace: QUICK }));
+  const begin = (size: number) => ask({ ...id, type: 'begin', description: { ...description, size } }, hashes);
+  expect([
+    await begin(0),
+    await begin(-1),
+    await begin(99),
+    await ask({ ...id, type: 'write', index: 0 }, chunk),
+  ]).toEqual(['InvalidRequest', 'InvalidRequest', 'ok', 'InvalidRequest']);
+});
+
 test('a repeated commit does not bring back a deleted file, and a cancel deletes only the named files', async () => {
   const member = await openMember({ pace: QUICK });
   const ask = await connect(member);

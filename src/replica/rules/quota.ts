@@ -1,21 +1,34 @@
 /**
  * Measures the data under the prefixes that a token may write, for the token's `quotaBytes`. Each live value counts
- * with its path and its payload, whoever wrote it. Tombstones do not count.
+ * with its path and its payload, whoever wrote it. The description of a file also counts with the file's size.
+ * Tombstones do not count.
  *
  * A prefix is scanned when a token first writes under it. From then on its size follows the changes.
  */
 import type { Engine } from '../../../crdts/engine.ts';
-import { endOfPrefix, keysPrefix, type Path } from '../../../crdts/path.ts';
+import { endOfName, endOfPrefix, keysPrefix, type Path, typeOf } from '../../../crdts/path.ts';
 import type { Entry } from '../../../crdts/record.ts';
+import { decodeValue } from '../../../crdts/types/register.ts';
 import type { Grant } from '../../cluster/grants.ts';
+import { descriptionIn } from '../../protocol/files.ts';
 
 /** Prefixes whose size is remembered. Beyond this, all are forgotten and scanned again when needed. */
 const PREFIXES_MAX = 20_000;
 
+/** The ids of a description alone have this many bytes, so a shorter value need not be decoded. */
+const DESCRIPTION_BYTES_MIN = 96;
+
 export function bytesOf(path: Path, entries: readonly Entry[]): number {
   let bytes = 0;
-  for (const { kind, body } of entries) if (kind === 'live') bytes += path.length + body.length;
+  for (const { kind, body } of entries)
+    if (kind === 'live') bytes += path.length + body.length + fileBytesOf(path, body);
   return bytes;
+}
+
+/** The sweeper frees contents whose description is gone or understates their size (node/file-sweeper.ts). */
+function fileBytesOf(path: Path, body: Uint8Array): number {
+  if (body.length < DESCRIPTION_BYTES_MIN || endOfName(path, 0) !== path.length - 1) return 0;
+  return typeOf(path) === 'register' ? (descriptionIn(decodeValue(body))?.size ?? 0) : 0;
 }
 
 export class Usage {
