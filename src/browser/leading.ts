@@ -152,7 +152,9 @@ export class Leading {
   }
 
   #received(message: ToLeader): void {
-    const { tab } = message;
+    const { tab, birth } = message;
+    // A tab that was stalled during `destroy` must not change the next user's store.
+    if (birth && birth !== this.birth) return;
     // Subscribe to status only while there are followers, because it checks all links in every turn.
     if (tab !== this.#parts.tab || !this.#hasArrived) {
       if (this.#tabs.size === 0) this.#parts.store.on('status', this.#tellStatus);
@@ -162,8 +164,6 @@ export class Leading {
       case 'who':
         return this.#tellStatus();
       case 'write':
-        // A tab that was stalled during `destroy` must not write to the next user's store.
-        if (message.birth && message.birth !== this.birth) return;
         this.#isStatusStale = true;
         for (const order of message.orders) void this.#carryOut(tab, order);
         return;

@@ -43,10 +43,13 @@ export type Done = { readonly number: number } & (
 
 export type Question = { readonly id: number; readonly method: string; readonly values: readonly unknown[] };
 
-export type ToLeader = { readonly tab: string } & (
+export type ToLeader = {
+  readonly tab: string;
+  /** In `write` and `ask`: the store that the message is for. Earlier versions omit it. */
+  readonly birth?: Birth | undefined;
+} & (
   | { readonly type: 'who' }
-  /** `birth` identifies the store that the writes are for. Earlier versions omit it. */
-  | { readonly type: 'write'; readonly orders: readonly Order[]; readonly birth?: Birth | undefined }
+  | { readonly type: 'write'; readonly orders: readonly Order[] }
   | { readonly type: 'ask'; readonly question: Question }
   /**
    * `keepsMark` is true if a copy of the tab's writes may still be found (rescue.ts), so its progress mark must stay.

@@ -6,6 +6,8 @@
  *     cached    files that members have, and that may be dropped here (cache.ts)
  *     blocks    the contents of both, under [name, index]
  *
+ * A fourth, empty table has a random name. It distinguishes the database from one that replaces it after `destroy`.
+ *
  * Invariant: blocks exist only while `uploads` or `cached` has an entry with their name.
  */
 import { HearsayError } from '../../crdts/error.ts';
@@ -34,7 +36,8 @@ export class PageDatabase {
   readonly #name: string;
   #opened: Promise<IDBDatabase> | undefined;
   #isClosed = false;
-  #hasOpened = false;
+  /** The names of the tables, once the database has been opened. */
+  #tables: string | undefined;
 
   constructor(store: string) {
     this.#name = databaseNameOf(store);
@@ -44,7 +47,8 @@ export class PageDatabase {
 
   /**
    * Runs `work` in one transaction, and resolves when that has committed. `work` may await only `resultOf`, and may run
-   * twice. `durable` also waits for the disk. Throws `StorageFull`, `StorageFailed` or `StorageClosed`.
+   * twice. `durable` also waits for the disk. Throws `StorageFull`, `StorageFailed`, `StorageCleared` or
+   * `StorageClosed`.
    */
   async run<T>(mode: 'read' | 'write' | 'durable', work: (tables: Tables) => T | Promise<T>): Promise<T> {
     for (let isRetry = false; ; isRetry = true) {
@@ -66,12 +70,17 @@ export class PageDatabase {
     const request = indexedDB.open(this.#name, 1);
     request.onupgradeneeded = () => {
       // `destroy` has removed the database. Do not bring it back.
-      if (this.#isClosed || this.#hasOpened) return request.transaction?.abort();
+      if (this.#isClosed || this.#tables !== undefined) return request.transaction?.abort();
       for (const table of TABLES)
         request.result.createObjectStore(table, table === 'blocks' ? {} : { keyPath: 'name' });
+      request.result.createObjectStore(crypto.getRandomValues(new Uint32Array(2)).join('-'));
     };
     const database = await resultOf<IDBDatabase>(request);
-    this.#hasOpened = true;
+    const tables = Array.from(database.objectStoreNames).join();
+    if ((this.#tables ??= tables) !== tables) {
+      database.close();
+      throw new HearsayError('StorageCleared', 'The files of the store were removed. Open it again.');
+    }
     // Never block a tab that deletes or upgrades the database.
     database.onversionchange = () => this.#disconnect();
     return database;
