@@ -1,6 +1,7 @@
 /**
  * The contents that a page has downloaded or uploaded. *Pinned* files stay until the app evicts them. The others share
- * a size limit, and the least recently used go first. Both go when their key is deleted or replaced.
+ * a size limit, and the least recently used go first. Both go when their key is deleted or replaced, or when the
+ * token stops covering it.
  */
 import { descriptionIn, type FileDescription } from '../protocol/files.ts';
 import type { Store } from '../store/store.ts';
@@ -75,6 +76,20 @@ export class Cache {
   /** Drops all versions under `key`, pinned or not. */
   evict(key: string): Promise<void> {
     return this.#drop((all) => all.filter((entry) => entry.key === key));
+  }
+
+  /** Drops the files outside `prefixes`, except those that no member has. */
+  async keepOnly(prefixes: readonly string[]): Promise<void> {
+    const isOutside = ({ key }: { readonly key: string }): boolean =>
+      !prefixes.some((prefix) => key.startsWith(prefix));
+    await this.#database.run('write', async ({ uploads, blocks }) => {
+      for (const upload of await resultOf<{ name: string; key: string; state: string }[]>(uploads.getAll())) {
+        if (upload.state !== 'committed' || !isOutside(upload)) continue;
+        uploads.delete(upload.name);
+        blocks.delete(blocksNamed(upload.name));
+      }
+    });
+    await this.#drop((all) => all.filter(isOutside));
   }
 
   /** Drops outdated files, and then the least recently used until the rest fits the limit. */

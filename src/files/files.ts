@@ -111,8 +111,8 @@ export class Files {
    * Stores a file under `key`, replacing any earlier one. In a page, resolves when the file is durable in the browser;
    * see `uploaded`. Elsewhere, resolves when a member has it.
    *
-   * Throws `FileTooLarge`, `FileUnavailable`, `NotPermitted`, `OutsideInterests`, `InvalidValue`, `InvalidOption`,
-   * `StorageFull`, `StorageClosed`, or the signal's reason.
+   * Throws `FileTooLarge`, `FileUnavailable`, `NotPermitted`, `OutsideInterests`, `WriteRefused`, `InvalidValue`,
+   * `InvalidOption`, `StorageFull`, `StorageClosed`, or the signal's reason.
    */
   async put(key: string, contents: Blob | ArrayBuffer | ArrayBufferView, options: PutOptions = {}): Promise<FileInfo> {
     const { name: givenName, type: givenType, ...transfer } = options;
@@ -176,11 +176,23 @@ export class Files {
     });
   }
 
-  /** Deletes the file, and cancels its upload. Works offline. Throws the same errors as any write. */
+  /**
+   * Deletes the file, and cancels its upload. Works offline. Throws the same errors as any write, but an upload can be
+   * cancelled even if the key may not be written.
+   */
   async delete(key: string): Promise<void> {
     const remove = async (): Promise<unknown> =>
       unrecorded(sourceOf(this.#store), () => this.#store.register(key).delete());
-    await remove();
+    try {
+      await remove();
+    } catch (error) {
+      // Not by its class: in a page, the store comes from another bundle.
+      const { code } = error as HearsayError;
+      if (code !== 'NotPermitted' && code !== 'OutsideInterests') throw error;
+      await this.#reload();
+      if (this.#page?.uploader.shown.has(key) !== true) throw error;
+      return this.#page.delete(key);
+    }
     if (this.#page === undefined) return;
     await this.#page.delete(key);
     // An upload may have finished in the meantime.

@@ -1,4 +1,5 @@
 /** The parts of `hearsay/files` that only a page with a persistent store has: its outbox and its cache. */
+import { onRights, rightsOf } from '../live/rights.ts';
 import type { FileDescription } from '../protocol/files.ts';
 import type { Store } from '../store/store.ts';
 import { BLOCK_BYTES, type Hasher } from './blocks.ts';
@@ -43,7 +44,9 @@ export class PageFiles {
     this.#outbox = outbox;
     this.cache = new Cache(store, database);
     this.uploader = new Uploader({ store, outbox, members, channel, closed, uploaded: () => this.tidySoon() });
+    const stop = onRights(store, () => void this.#dropUnreadable().catch(() => {}));
     closed.addEventListener('abort', () => {
+      stop();
       clearTimeout(this.#timer);
       database.close();
     });
@@ -86,6 +89,12 @@ export class PageFiles {
     await Promise.all([this.uploader.changed(), this.cache.evict(key)]);
   }
 
+  async #dropUnreadable(): Promise<void> {
+    const rights = rightsOf(this.#parts.store);
+    if (rights !== undefined) await this.cache.keepOnly(rights.read);
+    await this.uploader.reload();
+  }
+
   tidySoon(): void {
     if (this.#isTidyDue) return;
     this.#isTidyDue = true;
@@ -100,8 +109,9 @@ export class PageFiles {
       this.#tidyIn(TIDY_MS);
       // A store that has failed may show no keys, which would make every file look outdated.
       if (this.#parts.store.status().state !== 'open') return;
-      // The reload finds an upload whose tab was closed before it could announce it. The next pass retries any failure.
-      void Promise.allSettled([this.#outbox.discardAbandoned(), this.cache.trim(), this.uploader.reload()]);
+      // The last call reloads the outbox, and so finds an upload whose tab was closed before it could announce it. The
+      // next pass retries any failure.
+      void Promise.allSettled([this.#outbox.discardAbandoned(), this.cache.trim(), this.#dropUnreadable()]);
     }, delayMs);
   }
 }

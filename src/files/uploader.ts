@@ -4,7 +4,7 @@
  * Every tab runs one. A tab claims an entry before it uploads it, and takes over when another tab's claim runs out. Two
  * tabs may still upload the same file, as after one was frozen. That is harmless, because requests are idempotent.
  */
-import { HearsayError } from '../../crdts/error.ts';
+import { HearsayError, hasCode } from '../../crdts/error.ts';
 import { share } from '../live/sharing.ts';
 import type { Store } from '../store/store.ts';
 import type { Members } from './members.ts';
@@ -74,9 +74,12 @@ export class Uploader {
   async reload(): Promise<void> {
     const all = (await this.#parts.outbox.all()).filter(({ state }) => state !== 'storing');
     if (this.#parts.closed.aborted) return;
+    const before = this.#all;
     this.#all = all.sort((a, b) => a.description.storedMs - b.description.storedMs);
     const states = new Map(all.map(({ name, state }) => [name, state]));
     for (const name of this.#retryMs.keys()) if (!states.has(name)) this.#retryMs.delete(name);
+    // A delete does not wait for the pause after its failed upload.
+    for (const { name, state } of before) if (states.get(name) !== state) this.#retryMs.delete(name);
     for (const [name, { controller, isDelete }] of this.#running)
       if (!isDelete && (states.get(name) ?? 'deleted') === 'deleted') controller.abort();
     if (all.length > 0) this.#timer ??= setInterval(() => void this.#tick().catch(() => {}), TICK_MS);
@@ -173,7 +176,12 @@ export class Uploader {
     const id = idOf(key, description);
     const wait = { timeoutMs: ATTEMPT_MS, signal: running.controller.signal };
     if (state === 'deleted') {
-      await members.attempt(key, wait, (ask) => ask({ ...id, type: 'cancel', deletes: idsOf(entry) }));
+      try {
+        await members.attempt(key, wait, (ask) => ask({ ...id, type: 'cancel', deletes: idsOf(entry) }));
+      } catch (error) {
+        // The entry has no contents, and would make `destroy` refuse for good.
+        if (!hasCode(error, ['NotPermitted', 'WriteRefused'])) throw error;
+      }
       return outbox.discard(name);
     }
     if (state === 'waiting') {

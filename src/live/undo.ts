@@ -16,6 +16,7 @@ import type { Write } from '../node/write.ts';
 import type { AppStore } from '../store/app-store.ts';
 import type { WritingHost } from '../store/store-host.ts';
 import { type Live, LiveValue, reportErrors } from './live.ts';
+import { onRights } from './rights.ts';
 import { hostOf, type Source, sourceOf } from './source.ts';
 import { isEditedFlag, Step, type Written } from './undo-step.ts';
 import { newTrace, type Trace } from './undo-trace.ts';
@@ -84,6 +85,7 @@ export class UndoHistory {
     this.#stops = [
       this.#source.onWrite((before) => reportErrors(() => this.#written(before))),
       this.#source.onStep((paths) => reportErrors(() => this.#changed(paths))),
+      onRights(this.#source.store, ({ write }) => this.#keepWritable(write.map(keysPrefix))),
     ];
   }
 
@@ -190,6 +192,20 @@ export class UndoHistory {
     if (this.#traces.size === 0 || this.#source.isWriting) return;
     const nowMs = this.#host.nowMs();
     for (const path of paths ?? this.#traces.keys()) this.#traces.get(path)?.check(this.#host.entries(path), nowMs);
+  }
+
+  /** Drops the steps that the token forbids. They cannot be reverted, and hold values that the user may not read. */
+  #keepWritable(prefixes: readonly Path[]): void {
+    const isWritable = ({ changes }: Step): boolean =>
+      changes.every(({ path }) => prefixes.some((prefix) => path.startsWith(prefix)));
+    for (const stack of [this.#done, this.#undone]) {
+      for (const step of stack.splice(0)) {
+        if (isWritable(step)) stack.push(step);
+        else this.#drop([step]);
+      }
+    }
+    this.endGroup();
+    this.#wake();
   }
 
   #push(stack: Step[], step: Step): void {

@@ -51,6 +51,11 @@ class ManualReplica extends Replica {
     };
   }
 
+  /** A manual store is not a leaf, and has no token. */
+  status(): object {
+    return {};
+  }
+
   batch(compose: (store: unknown) => unknown): Write {
     if (this.#before !== null) return (compose(this), DONE);
     const before = (this.#before = new Map());
