@@ -20,6 +20,7 @@ import { ExpiryTurns } from './expiry-turns.ts';
 import { Parking } from './parking.ts';
 import type { Rule } from './rules/rule.ts';
 import { Rules, type RulesParts } from './rules/rules.ts';
+import { Vouching } from './vouching.ts';
 import { WriterIds } from './writer-ids.ts';
 import { WallClock } from './wall-clock.ts';
 
@@ -38,6 +39,7 @@ export const memberParts = {
   Seats: WriterIds,
   SecondHop,
   packGone,
+  vouchingOf: (...parts: ConstructorParameters<typeof Vouching>): Vouching => new Vouching(...parts),
   WallClock,
 } as const;
 

@@ -75,6 +75,7 @@ import type { WriterIds } from './writer-ids.ts';
 import { holdersOf, seenHere, sessionClock } from './seen.ts';
 import { Status } from './status.ts';
 import { Liveness } from './liveness.ts';
+import type { Vouching } from './vouching.ts';
 import type { WallClock } from './wall-clock.ts';
 import { Writing } from './writing.ts';
 
@@ -127,6 +128,8 @@ export class Replica implements ReplicaCore {
   readonly #writerIds: WriterIds | null;
   readonly #status: Status;
   readonly #liveness: Liveness;
+  /** Undefined on a leaf. */
+  readonly #vouching: Vouching | undefined;
   readonly #writing: Writing;
 
   readonly #links = new Links();
@@ -212,6 +215,7 @@ export class Replica implements ReplicaCore {
       });
     this.#ownWriterId = options.role === 'leaf' ? new OwnWriterId({ core: this.#core, isEphemeral, hangUp }) : null;
     this.#writerIds = this.#ownWriterId !== null || memberParts === null ? null : new memberParts.Seats(this.#core);
+    if (options.role === 'member') this.#vouching = memberParts?.vouchingOf(this.#core, hangUp);
     this.#replicationBacklog = new ReplicationBacklog(this.#core);
     this.#holding = new Holding({
       core: this.#core,
@@ -721,6 +725,7 @@ export class Replica implements ReplicaCore {
         checkIsMember(link);
         return this.#tombstones.marks.onHeard(link, message.heard);
       case 'ask-stable':
+        if (this.#vouching?.asked(link, message.dots, now.monoMs)) return;
         return this.#tombstones.answerStable(link, message.dots);
       case 'stable':
         checkIsMember(link);
@@ -732,10 +737,12 @@ export class Replica implements ReplicaCore {
         return this.#contents.guard.buckets(link, message.sums, message.isAnswer);
       case 'fetch':
         if (!link.isReady) throw new HearsayError('AskExpected', 'A request arrived before clocks were compared.');
+        this.#vouching?.polled(link, message);
         return sender.answers?.add(message);
       case 'fetched':
         if (link.info?.role !== 'member') return;
         if (message.request === TABLE_REQUEST) return this.#roster.answered(link);
+        this.#vouching?.answered(link, message.request);
         return this.#requests.fetched(link, message.request, this.#batches.durable);
       case 'beat':
         if (!link.hasHeardAll(message.sent)) throw new HearsayError('MessageLost', 'A message was lost on this link.');

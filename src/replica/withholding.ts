@@ -8,15 +8,12 @@
  *
  *     a right is lost ─▶ the leaf's dots so far are the *debt*; it disowns their actors and takes a new one
  *                     ─▶ allowed records sync meanwhile, like those of other writers
- *                     ─▶ a member reports that all members have the new node record: it *vouches*
+ *                     ─▶ a member has caught up with all others since the loss: it *vouches* (vouching.ts)
  *                     ─▶ reconnect, so that its clock is current; the withheld writes that it has are forgotten
  *                     ─▶ write-off: the debt is completed on that link alone ─▶ the actors are disowned for good
  *
- * ⚑ write-off: only a member that vouches completes the debt. It has heard from every other member since the loss, so
- * it has each of the leaf's events that any member has. While a member is down, none vouches.
- *
- * Known race: a member can acknowledge the new node record before it has advertised an earlier write of the leaf. Two
- * members then differ with equal clocks.
+ * ⚑ write-off: only a member that vouches completes the debt. It has each of the leaf's events that any member has.
+ * While a member is down, none vouches.
  */
 import { Reader, Writer } from '../../crdts/bytes.ts';
 import { Clock } from '../../crdts/clock.ts';
@@ -31,7 +28,7 @@ import { encodeClock, type Link } from '../sync/link.ts';
 /** Followed by a dot. The value is a state byte, the path, and a row with that dot's entry. */
 export const WITHHELD = 'h\0\0w';
 export const WITHHELD_END = 'h\0\0x';
-const DEBT = 'h\0\0d';
+export const DEBT = 'h\0\0d';
 
 /** No member has been asked. Most of these writes were sent long ago. */
 export const UNCHECKED = 0;
@@ -133,7 +130,7 @@ export class Withholding {
     return dots;
   }
 
-  /** A member has reported that all members have these dots. */
+  /** Handles a member's `stable` message. One about the node record means that the member vouches. */
   stable(link: Link, dots: Clock): void {
     if (this.#debt.isEmpty || this.#vouched.has(link.info?.node) || !dots.contains(this.#nodeRecord())) return;
     this.#vouched.add(link.info?.node);

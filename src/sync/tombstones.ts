@@ -18,7 +18,6 @@ import { Clock, dotsOf } from '../../crdts/clock.ts';
 import type { Dot } from '../../crdts/dot.ts';
 import type { Path } from '../../crdts/path.ts';
 import { type Entry, entryOf, type Row } from '../../crdts/record.ts';
-import { NODES } from '../cluster/node-record.ts';
 import type { Core, Now } from './core.ts';
 import { decodeClock, encodeClock, type Link } from './link.ts';
 import { type Grounds, isMark, ResetTombstones, type MarkWait } from './reset-tombstones.ts';
@@ -208,12 +207,9 @@ export class Tombstones {
     if (this.#core.role === 'leaf') return;
     const stable = new Clock();
     const others = this.others();
-    // A leaf that asks about its node record wants to know that no member has more of its events (withholding.ts).
-    const isOwed = others.some(({ clock }) => clock && link.rights?.ownOf(clock.ahead).isEmpty === false);
     let count = 0;
     for (const dot of dotsOf(decodeClock(dots))) {
       if (++count > TOMBSTONES_A_QUESTION) break;
-      if (isOwed && this.#core.engine.pathOf(dot.actor, dot.n)?.startsWith(NODES)) return;
       if (this.#core.engine.clock.has(dot.actor, dot.n) && isKnownTo(others, dot) && !this.#isKept(dot))
         stable.add(dot.actor, dot.n);
     }
