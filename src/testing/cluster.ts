@@ -8,7 +8,7 @@
  * closed, or a batch becomes durable.
  *
  * This file handles time and connections. The rest is delegated to `processes`, `disasters`, `ways`, `membership`,
- * `writes` and `clients`.
+ * `rights`, `writes` and `clients`.
  */
 import type { Effect, LinkId, Pace } from '../protocol/terms.ts';
 import { type DetectorOptions, detectorOptions } from '../cluster/detector.ts';
@@ -21,6 +21,7 @@ import { Membership } from './membership.ts';
 import { type Direction, type End, Network } from './network.ts';
 import { Oracle } from './oracle.ts';
 import { Processes, type ProcessesOptions } from './processes.ts';
+import { Rights } from './rights.ts';
 import type { SimulatedNode } from './simulated-node.ts';
 import { Views } from './views.ts';
 import { Ways, type WaysOptions } from './ways.ts';
@@ -67,6 +68,7 @@ export class Cluster {
   readonly ways: Ways;
   readonly disasters: Disasters;
   readonly membership: Membership;
+  readonly rights: Rights;
   readonly writes: Writes;
   readonly clients: Clients;
   readonly views: Views;
@@ -89,7 +91,8 @@ export class Cluster {
     this.network = new Network(options.seed);
     this.ways = new Ways(this.network, options);
     this.oracle = new Oracle(options.pace.expiryGraceMs ?? 60_000);
-    const isExempt = (): boolean => this.disasters.hasGoneBack || this.disasters.hasCloned || this.disasters.hasForged;
+    const isExempt = (): boolean =>
+      this.disasters.hasGoneBack || this.disasters.hasCloned || this.disasters.hasForged || this.rights.haveChanged;
     const views = (this.views = new Views(this.oracle, isExempt));
     this.processes = new Processes({
       views,
@@ -102,6 +105,7 @@ export class Cluster {
       ended: (node) => this.#ended(node),
     });
     this.disasters = new Disasters(this.processes, this.oracle);
+    this.rights = new Rights(this.processes, this.oracle);
     const { disasters, oracle, processes, tell, ways } = this;
     const membership = new Membership({ processes, oracle, disasters });
     const isBatchClosedAtOnce = options.sealMs === 0;
@@ -393,10 +397,10 @@ export class Cluster {
   }
 }
 
-/** Returns the identity that an encrypted link would prove. A leaf's token covers only the prefixes it has held. */
-function provenBy({ core, role, index, granted, isEphemeral }: SimulatedNode): Proven {
+/** Returns the identity that an encrypted link would prove. By default, a leaf's token covers what it has held. */
+function provenBy({ core, role, index, grant, granted, isEphemeral }: SimulatedNode): Proven {
   const { node } = core as ReplicaCore;
   if (role === 'member') return { node, role };
   const id = (isEphemeral ? 0 : index).toString(16).padStart(16, '0');
-  return { node, role, grant: { id, mode: 'write', prefixes: [...granted], expiresMs: null } };
+  return { node, role, grant: grant ?? { id, mode: 'write', prefixes: [...granted], expiresMs: null } };
 }

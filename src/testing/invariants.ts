@@ -11,6 +11,7 @@ import { clockOn } from './disk-clocks.ts';
 import { failure } from './failure.ts';
 import { findingsOn, tombstonesOf, latestExpiry, liveOn } from './oracle.ts';
 import { checkLists, itemsAt } from './lists.ts';
+import { hasDebt } from './rights.ts';
 import type { SimulatedNode } from './simulated-node.ts';
 
 /** The virtual time within which a healed cluster must settle. It needs only a few anti-entropy round delays. */
@@ -143,7 +144,7 @@ function isSettled(cluster: Cluster): boolean {
       if (!(isWithLeaf && state === 'syncing' && (cluster.disasters.hasGoneBack || cluster.membership.hasLostMember)))
         return false;
     }
-    if (node.core?.isLettingGo === true) return false;
+    if (node.core?.isLettingGo === true || hasDebt(node)) return false;
     if (!isMember(node)) continue;
     clock ??= status.clock;
     if (status.clock !== clock) return false;
@@ -222,7 +223,7 @@ function checkContents(cluster: Cluster): void {
   const first = members[0];
   if (first === undefined) return failure('NobodyLeft', 'All members have left.');
   const clock = clockOn(first.disk);
-  const expected = oracle.expect(clock);
+  const expected = oracle.expect(clock.minus(cluster.rights.checkWithheld()));
   const lists = itemsAt(oracle.pathsOf(expected));
   let order: string | undefined;
   let fingerprint: string | undefined;

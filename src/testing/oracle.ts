@@ -147,6 +147,8 @@ export class Oracle {
   readonly #expiryGraceMs: number;
   /** Called for every event. */
   onEvent: ((event: SimulatedEvent) => void) | undefined;
+  /** Called whenever a replica stores an event of another run. */
+  onHeard: ((run: ProcessRun, event: SimulatedEvent) => void) | undefined;
   /** Called whenever a replica prunes a tombstone. */
   onDrop: ((run: ProcessRun, event: SimulatedEvent) => void) | undefined;
 
@@ -306,6 +308,7 @@ export class Oracle {
   }
 
   #heard(run: ProcessRun, event: SimulatedEvent, path: Path): void {
+    this.onHeard?.(run, event);
     if (path !== event.path)
       failure('DotReused', `${run.name} stores ${this.nameOf(event.id)} at a different path than its author.`);
     if (event.run.durable < event.batch) {

@@ -135,7 +135,8 @@ export class Processes {
         role: node.role,
         cluster: CLUSTER,
         // An existing store keeps its previous interests if they are omitted, so request all keys explicitly.
-        interests: node.interests ?? (node.role === 'leaf' && node.runCount > 1 ? [''] : undefined),
+        interests: node.asked ?? (node.role === 'leaf' && node.runCount > 1 ? [''] : undefined),
+        grant: node.grant,
         pace: options.pace,
         baseIntervals: options.baseIntervals,
         detector,

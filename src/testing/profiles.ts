@@ -236,6 +236,30 @@ export const PROFILES = {
     does: { ...NETWORK, prefixes: 14, move: 8, crash: 2, stop: 2, start: 6, refuse: 1, wait: 40 },
     waits: [1, 5, 20, 60, 150],
   },
+  /** Leaves lose and regain rights while their writes are unsent or in flight. */
+  rights: {
+    members: [1, 3],
+    leaves: [1, 2],
+    steps: [20, 80],
+    keys: ['ax', 'ay', 'bx', 'by'],
+    latencies: [0, 2, 10, 40],
+    operations: { set: 5, unset: 3, add: 3, reset: 1, insert: 1, remove: 1 },
+    does: {
+      ...NETWORK,
+      regrant: 12,
+      prefixes: 1,
+      move: 10,
+      'hold-disk': 1,
+      'sync-disk': 2,
+      crash: 3,
+      stop: 1,
+      start: 8,
+      wait: 30,
+    },
+    batch: 0.2,
+    opening: [{ do: 'wait', ms: 1_500 }],
+    waits: [1, 5, 20, 60, 150, 400],
+  },
   /** Documents that are changed and compacted on all nodes over slow links. Reads must stay monotonic. */
   documents: {
     members: [2, 4],
@@ -503,6 +527,7 @@ export const SHARES: Record<ProfileName, number> = {
   verdicts: 0.5,
   lists: 1,
   expiry: 1,
+  rights: 0,
   aged: 0,
   'aged-small': 0,
 };

@@ -72,15 +72,16 @@ class Generator {
 
   #drawSetup(): Setup {
     const random = this.#random;
-    const { members, leaves, latencies, keys } = this.#profile;
+    const { members, leaves, latencies, keys, does } = this.#profile;
     const prefixes = [...new Set(keys.map((key) => key[0] as string))];
     const latencyMs = random.pick(latencies);
     return {
       members: random.between(...members),
       leaves: Array.from({ length: random.between(...leaves) }, () =>
-        random.chance(0.4) ? null : [random.pick(prefixes)],
+        does.regrant !== undefined || random.chance(0.4) ? null : [random.pick(prefixes)],
       ),
-      links: random.pick(['mesh', 'mesh', 'line', 'none']),
+      // A member can vouch for a leaf only with regard to the members that it has heard of.
+      links: does.regrant === undefined ? random.pick(['mesh', 'mesh', 'line', 'none']) : 'mesh',
       latencyMs,
       jitterMs: random.pick([0, latencyMs, 3 * latencyMs]),
       spreadMs: random.pick([0, 0, 5 * latencyMs, 30]),
@@ -290,6 +291,19 @@ class Generator {
         const prefixes = [...letters, ...this.#profile.keys].filter((prefix) => random.chance(0.5 / prefix.length));
         const node = this.#setup.members + random.int(Math.max(1, this.#setup.leaves.length));
         return { do: name, node, prefixes: prefixes.length === 0 ? null : prefixes };
+      }
+      case 'regrant': {
+        const [write, read]: [string[], string[]] = [[], []];
+        const letters = [...new Set(this.#profile.keys.map((key) => key[0] as string))];
+        for (const letter of letters) random.pick([write, write, read, []]).push(letter);
+        // A token covers at least one prefix.
+        if (write.length + read.length === 0) read.push(random.pick(letters));
+        return {
+          do: name,
+          node: this.#setup.members + random.int(Math.max(1, this.#setup.leaves.length)),
+          write,
+          read,
+        };
       }
       case 'age':
         return { do: name, node: this.#node(), runs: random.between(1, 40) };

@@ -6,6 +6,8 @@
  * numbers are therefore taken modulo the number of nodes, and a step that cannot be executed does nothing.
  */
 import { isCorruptionError } from '../../crdts/engine.ts';
+import { prefixesOf, writableOf } from '../cluster/grants.ts';
+import { bothOf } from '../cluster/prefixes.ts';
 import { unreachable } from '../protocol/unreachable.ts';
 import { Cluster } from './cluster.ts';
 import { SimulationFailure } from './failure.ts';
@@ -195,7 +197,7 @@ type MachineStep = Exclude<NodeStep, { do: 'write' | 'quorum-write' | 'quorum-re
 function takeAt(cluster: Cluster, step: MachineStep, node: SimulatedNode): boolean {
   switch (step.do) {
     case 'empty':
-      return isHeld(node.interests, keyOfPlace(step.at)) && cluster.writes.empty(node, prefixOf(step.at));
+      return mayWrite(node, keyOfPlace(step.at)) && cluster.writes.empty(node, prefixOf(step.at));
     case 'leave':
       return cluster.membership.leave(node);
     case 'rejoin':
@@ -244,7 +246,7 @@ function takeAt(cluster: Cluster, step: MachineStep, node: SimulatedNode): boole
     case 'rot':
       return cluster.disasters.rot(node, step.index, step.whole ? 'whole' : step.garbled === true ? 'garbled' : 'row');
     case 'age':
-      if (!isHeld(node.interests, AGE_KEY)) return false;
+      if (!mayWrite(node, AGE_KEY)) return false;
       for (let i = 0; i < step.runs; i++) {
         cluster.processes.stop(node);
         cluster.processes.start(node);
@@ -257,13 +259,18 @@ function takeAt(cluster: Cluster, step: MachineStep, node: SimulatedNode): boole
       return true;
     case 'prefixes':
       if (node.role !== 'leaf' || cluster.processes.isPaused(node)) return false;
-      node.interests = step.prefixes;
+      node.interests = node.asked = node.grant ? bothOf(step.prefixes, prefixesOf(node.grant)) : step.prefixes;
       for (const prefix of step.prefixes ?? ['']) node.granted.add(prefix);
       return holdOthers(cluster, node);
+    case 'regrant':
+      return cluster.rights.regrant(node, step.write, step.read);
     default:
       return unreachable(step);
   }
 }
+
+const mayWrite = ({ interests, grant }: SimulatedNode, key: string): boolean =>
+  isHeld(interests, key) && (grant === undefined || isHeld(writableOf(grant), key));
 
 function holdOthers({ processes }: Cluster, node: SimulatedNode): boolean {
   const { core, interests } = node;
@@ -288,12 +295,12 @@ function write(cluster: Cluster, step: Extract<Step, { do: 'write' }>): boolean 
   }
 }
 
-/** Returns the operations' edits for the keys that the node holds, or none if the node cannot accept writes. */
+/** Returns the operations' edits for the keys that the node may write, or none if the node cannot accept writes. */
 function heldEdits(cluster: Cluster, node: SimulatedNode, ops: readonly Operation[]): Edit[] {
   if (node.core === null || node.isLeaving || cluster.processes.isPaused(node)) return [];
   const host = cluster.writes.hostOf(node);
   for (const { op, at } of ops) if (op === 'change') cluster.writes.documents.keys.add(at);
-  return ops.filter(({ at }) => isHeld(node.interests, keyOfPlace(at))).flatMap((op) => editsOf(op, host));
+  return ops.filter(({ at }) => mayWrite(node, keyOfPlace(at))).flatMap((op) => editsOf(op, host));
 }
 
 function onWay(
@@ -464,6 +471,8 @@ function describeNodeStep(step: MachineStep, name: string): string {
       return `${name} restarts ${step.runs} times and writes each time`;
     case 'prefixes':
       return `${name} switches to ${step.prefixes === null ? 'all keys' : `the keys under ${step.prefixes.join(', ')}`}`;
+    case 'regrant':
+      return `${name} may write under ${step.write.join(', ') || 'nothing'} and read under ${[...step.write, ...step.read].join(', ')}`;
     case 'skew':
       return `the wall clock of ${name} is off by ${step.ms} ms`;
     default:

@@ -142,6 +142,8 @@ export type Step =
   | { readonly do: 'move'; readonly leaf: number; readonly to: number }
   /** Changes a leaf's prefixes. Null means all keys. */
   | ({ readonly do: 'prefixes'; readonly prefixes: readonly string[] | null } & OfNode)
+  /** Gives a leaf a token that may write under the `write` prefixes, and only read under the `read` prefixes. */
+  | ({ readonly do: 'regrant'; readonly write: readonly string[]; readonly read: readonly string[] } & OfNode)
   /** Checks the invariants now, in addition to the periodic checks. */
   | { readonly do: 'check' };
 
@@ -205,6 +207,7 @@ export const STEP_NAMES = Object.keys({
   skew: 0,
   move: 0,
   prefixes: 0,
+  regrant: 0,
   leave: 0,
   remove: 0,
   rejoin: 0,

@@ -5,6 +5,7 @@
  */
 import type { Role } from '../protocol/terms.ts';
 import type { Host } from '../../crdts/handles.ts';
+import type { Grant } from '../cluster/grants.ts';
 import type { ReplicaCore } from '../replica/contract.ts';
 import type { Backup, SimulatedDisk } from './disk.ts';
 import type { ProcessRun } from './oracle.ts';
@@ -17,7 +18,11 @@ export class SimulatedNode {
   readonly isEphemeral: boolean;
   /** A leaf's current prefixes. */
   interests: readonly string[] | null;
-  /** The prefixes that its token grants: all that it has ever held. */
+  /** The prefixes that its app asks for. `interests` is the part that its token covers. */
+  asked: readonly string[] | null;
+  /** Its token, once a `regrant` step has given it one. */
+  grant: Grant | undefined;
+  /** The prefixes that members grant it until then: all that it has ever held. */
   readonly granted: Set<string>;
   disk: SimulatedDisk;
   core: ReplicaCore | null = null;
@@ -63,6 +68,7 @@ export class SimulatedNode {
     this.role = role;
     this.isEphemeral = run.isEphemeral;
     this.interests = interests;
+    this.asked = interests;
     this.granted = new Set(interests ?? ['']);
     this.disk = disk;
     this.run = run;

@@ -6,9 +6,10 @@
  * each batch, the view must show the effect of every cause of every event that it shows. Exempt are a view that is
  * loading or has abandoned a cause, the events of the node itself, and causes outside a leaf's prefixes.
  *
- * Limitations: nothing is checked after a disk has lost events, or after a node was cloned or has forged a record. An
- * addition to a split counter may be shown before its causes, because it is relayed without its writer's clock
- * (docs/reference/CONSISTENCY.md). It must still be shown when it is the cause of something else.
+ * Limitations: nothing is checked after a disk has lost events, after a node was cloned or has forged a record, or
+ * after a token has changed. An addition to a split counter may be shown before its causes, because it is relayed
+ * without its writer's clock (docs/reference/CONSISTENCY.md). It must still be shown when it is the cause of something
+ * else.
  */
 import { Clock } from '../../crdts/clock.ts';
 import type { Dot } from '../../crdts/dot.ts';

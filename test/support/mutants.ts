@@ -778,6 +778,45 @@ export const MUTANTS: readonly Mutant[] = [
     profile: 'prefixes',
   },
   {
+    rule: 'write-off',
+    without: 'only a member that vouches completes the debt',
+    profile: 'rights',
+    patches: [
+      patch(
+        'src/replica/withholding.ts',
+        'this.#settling === undefined && this.#vouched.has(link.info?.node)',
+        'this.#settling === undefined',
+      ),
+    ],
+  },
+  {
+    rule: 'vouch-fresh',
+    without: 'every member answers before one vouches',
+    profile: 'rights',
+    patches: [
+      patch('src/replica/vouching.ts', 'unansweredCount: links.length', 'unansweredCount: 0'),
+      patch('src/replica/vouching.ts', 'poll.unansweredCount--;', ''),
+    ],
+  },
+  {
+    rule: 'vouch-fresh',
+    without: 'a member catches up with the answers before it vouches',
+    profile: 'rights',
+    patches: [patch('src/replica/vouching.ts', 'poll.awaited.addAll(link.peer.ahead);', '')],
+  },
+  {
+    rule: 'vouch-fresh',
+    without: 'a member does not vouch for a leaf that has met a node unknown to it',
+    profile: 'rights',
+    patches: [patch('src/replica/vouching.ts', 'identity.nodeOf(actor) === null', 'false')],
+  },
+  {
+    rule: 'vouch-fence',
+    without: "a member that is polled closes the leaf's earlier links",
+    profile: 'rights',
+    patches: [patch('src/replica/vouching.ts', 'request >= FIRST_REQUEST &&', 'false &&')],
+  },
+  {
     rule: 'narrow-actor',
     without: 'a leaf speaks no more for what it has let go',
     patches: [patch('src/replica/holding.ts', 'identity.disown();\n', '')],
