@@ -11,7 +11,7 @@ import { decodeValue } from '../../crdts/types/register.ts';
 import { isOff } from '../../crdts/types/toggle.ts';
 import type { Value } from '../../crdts/value.ts';
 import { UNSENT_KEY } from '../node/unsent-writes.ts';
-import { FINAL, UNCHECKED, WITHHELD, WITHHELD_END } from '../replica/withholding.ts';
+import { DELIVERED, FINAL, UNCHECKED, WITHHELD, WITHHELD_END } from '../replica/withholding.ts';
 
 /** The last state that this device gave to one register, flag, counter or set element. */
 export interface WithheldWrite {
@@ -47,6 +47,7 @@ export function* withheldIn(store: OrderedStore, known?: ReadonlyMap<string, Wit
   for (const [key, bytes] of store.range(WITHHELD, WITHHELD_END)) {
     const reader = new Reader(bytes);
     const state = reader.byte();
+    if (state === DELIVERED) continue;
     if (state === UNCHECKED) {
       if (unsent === undefined) unsent = unsentIn(store);
       const { actor, n } = dotOfKey(key.slice(WITHHELD.length));

@@ -36,6 +36,11 @@ export const UNCHECKED = 0;
 export const LACKING = 1;
 /** No member has the write. */
 export const FINAL = 2;
+/**
+ * A member has the write, and only this byte is kept until the write-off. Otherwise the leaf would fetch the write from
+ * that member, and withhold it again each time it meets one that lacks it.
+ */
+export const DELIVERED = 3;
 
 /** The least time between two requests to vouch. */
 const ASK_MS = 100;
@@ -89,8 +94,10 @@ export class Withholding {
     for (const [key, value] of [...store.range(WITHHELD, WITHHELD_END)]) {
       const { actor, n } = dotOfKey(key.slice(WITHHELD.length));
       if (value[0] === FINAL) continue;
-      if (link.peer.has(actor, n)) store.delete(key);
-      else if (value[0] !== state) store.put(key, Uint8Array.from(value).fill(state, 0, 1));
+      if (value[0] === DELIVERED || link.peer.has(actor, n)) {
+        if (state === FINAL) store.delete(key);
+        else if (value[0] !== DELIVERED) store.put(key, Uint8Array.of(DELIVERED));
+      } else if (value[0] !== state) store.put(key, Uint8Array.from(value).fill(state, 0, 1));
     }
   }
 

@@ -3,7 +3,7 @@ import { HearsayError } from '../../crdts/error.ts';
 import { check } from '../node/checks.ts';
 import type { Node } from '../node/node.ts';
 import type { Config } from '../node/options.ts';
-import { UNCHECKED, WITHHELD, WITHHELD_END } from '../replica/withholding.ts';
+import { FINAL, LACKING, WITHHELD, WITHHELD_END } from '../replica/withholding.ts';
 import { type ObserverSlot, showEmpty } from './observer.ts';
 
 export interface DestroyOptions {
@@ -40,7 +40,7 @@ export function checkSent(count = 0): void {
 /** Like `checkSent`, for a node's writes. That includes those that were withheld and that the app has not dismissed. */
 export function checkAllSent(node: Node): void {
   const withheld = [...node.subject().engine.store.range(WITHHELD, WITHHELD_END)];
-  checkSent(node.unsentCount() + withheld.filter(([, [state]]) => state !== UNCHECKED).length);
+  checkSent(node.unsentCount() + withheld.filter(([, [state]]) => state === LACKING || state === FINAL).length);
 }
 
 export function refuseClosed(): never {

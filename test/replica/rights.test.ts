@@ -225,6 +225,28 @@ describe('a leaf that loses a right', () => {
   });
 });
 
+it('a leaf reverts a write once, although only one of its two members has it', () => {
+  const scene = new Scene(grantOf('ab'), 2);
+  const [first, second] = scene.members as [WireNode, WireNode];
+  scene.settle();
+  scene.cut(first, second);
+  scene.leaf.data.register('b1').set('sent');
+  scene.run(1_000);
+  scene.goOffline();
+  scene.regrant(grantOf('a', 'b'));
+  const actors = new Set<unknown>();
+  for (const member of [second, first, second, first, second]) {
+    scene.goOffline();
+    scene.dialled = [member];
+    scene.run(1_000);
+    actors.add(scene.leaf.replica.engine.actor);
+  }
+  expect(actors.size).toBe(1);
+  expect(scene.leaf.data.register('b1').get()).toBe('sent');
+  expect(scene.withheld).toEqual([]);
+  scene.settle();
+});
+
 describe('rights that change at random', () => {
   const LETTERS = ['a', 'b', 'c'];
 
