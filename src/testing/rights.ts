@@ -11,6 +11,7 @@ import { Engine } from '../../crdts/engine.ts';
 import { keyRange, SYSTEM } from '../../crdts/path.ts';
 import { type Grant, permits, prefixesOf } from '../cluster/grants.ts';
 import { bothOf } from '../cluster/prefixes.ts';
+import { isEvictionPending } from '../replica/holding.ts';
 import { DEBT, FINAL, WITHHELD, WITHHELD_END } from '../replica/withholding.ts';
 import { failure } from './failure.ts';
 import { isPathHeld } from './operations.ts';
@@ -57,8 +58,11 @@ export class Rights {
     const { core } = node;
     // A stopped leaf gets its token when it starts.
     if (core === null) return true;
+    // An eviction that the app has begun continues in slices. The final check covers it.
+    const isEvicting = isEvictionPending(new Engine(node.disk));
     processes.call(node, (now) => core.regrant(grant, now));
     processes.after(node);
+    if (isEvicting) return true;
     const { start, end } = keyRange('');
     for (const [path] of new Engine(node.disk).rows(start, end))
       if (!isPathHeld(grant.prefixes, path))
