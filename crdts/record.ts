@@ -42,7 +42,10 @@ export interface Entry {
   readonly kind: EntryKind;
   /** For a live dot, the type's payload. For a tombstone, empty or the data of a counter reset. */
   readonly body: Uint8Array;
-  /** Wall clock time in ms at which this dot expires, or 0 for never. */
+  /**
+   * For a live dot, the wall clock time in ms at which it expires, or 0 for never. For a tombstone, the timestamp of the
+   * newest value that it deleted, or 0 if it does not say (src/replica/writing.ts).
+   */
   readonly expires: number;
 }
 

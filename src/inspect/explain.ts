@@ -110,7 +110,8 @@ function explainDot(
   { entry, outcome, why, sum }: Judged,
   budget: ValueBudget,
 ): ExplainedDot {
-  const { kind, body, expires } = entry;
+  const { kind, body } = entry;
+  const expires = expiryOf([entry]);
   const isMark = kind === 'ghost' && body.length > 0;
   return {
     ...namedDot(subject, entry),

@@ -9,8 +9,8 @@
  */
 import type { Actor, Dot } from '../../crdts/dot.ts';
 import type { Edit } from '../../crdts/engine.ts';
-import type { Path } from '../../crdts/path.ts';
-import { pushed } from '../../crdts/record.ts';
+import { type Path, SYSTEM } from '../../crdts/path.ts';
+import { ofKind, pushed } from '../../crdts/record.ts';
 import { HybridTime } from '../../crdts/timestamp.ts';
 import type { WriterId } from '../cluster/identity.ts';
 import type { Core, Now } from '../sync/core.ts';
@@ -23,6 +23,20 @@ export interface WritingParts {
   /** Called for each event written here. */
   readonly written: (path: Path, dot: Dot) => void;
 }
+
+/**
+ * ⚑ refusal-follows: a leaf's tombstone has in `expires` the timestamp of the newest value that the delete saw. It
+ * tells a member whether the delete applies to a copy of that value (rules/values.ts).
+ */
+const namingDeleted = (edit: Edit): Edit => ({
+  ...edit,
+  decide(seen, dot) {
+    const decision = edit.decide(seen, dot);
+    return decision?.kind === 'ghost'
+      ? { ...decision, expires: ofKind(seen, 'live').reduce((newest, { time }) => Math.max(newest, time), 0) }
+      : decision;
+  },
+});
 
 export class Writing {
   readonly #parts: WritingParts;
@@ -50,11 +64,12 @@ export class Writing {
     before?.();
     let dots: Dot[] = [];
     let time: number | undefined;
+    const isLeaf = this.#parts.core.role === 'leaf';
     for (const edit of edits) {
       this.ensureActor();
       // ⚑ refusal-whole: members recognise a leaf's batch by its timestamp.
-      if (this.#parts.core.role === 'leaf') time ??= this.#time.next(this.#parts.now().wallMs);
-      const dot = this.apply(edit, time);
+      if (isLeaf) time ??= this.#time.next(this.#parts.now().wallMs);
+      const dot = this.apply(isLeaf && edit.path[0] !== SYSTEM ? namingDeleted(edit) : edit, time);
       if (dot !== null) dots = pushed(dots, dot);
     }
     return dots;

@@ -54,12 +54,23 @@ class Stage extends RuledCluster {
     this.expect(law, this.writer, path, expected);
   }
 
-  /** Lets both members refuse the writer's next writes without hearing from each other. */
+  isReady(node: SimulatedNode, peer: SimulatedNode): boolean {
+    return this.cluster.processes
+      .statusOf(node)
+      .links.some((each) => each.node === peer.id && each.state === 'syncing');
+  }
+
+  /** Lets both members refuse the writer's next writes without hearing from each other, also through the writer. */
   refuseTwice(write: () => void): void {
-    this.connect(this.writer, this.b);
+    const { writer, cluster } = this;
+    const first = this.a.id < this.b.id ? this.a : this.b;
+    this.connect(writer, this.b);
     this.wait();
     this.disconnect(this.a, [this.b]);
+    cluster.ways.hold(first.index, writer.index, true, cluster.nowMs);
     write();
+    this.wait(12_000);
+    cluster.ways.hold(first.index, writer.index, false, cluster.nowMs);
     this.wait();
     for (const member of this.members)
       if (!('rules: refused' in this.cluster.processes.statusOf(member).counts))
@@ -164,6 +175,58 @@ const SCRIPTS: Readonly<Record<string, (stage: Stage) => void>> = {
     stage.write(stage.writer, [set(KEY, BAD)]);
     stage.wait();
     stage.end('OtherUndone', KEY, 'old');
+  },
+
+  'a delete that a copy has overtaken removes it only if it had seen the original'(stage) {
+    const { a, other, cluster } = stage;
+    const seen = register('seen');
+    stage.write(a, [set(KEY, 'first'), set(seen, 'old')]);
+    stage.wait();
+    stage.disconnect(other);
+    stage.write(a, [set(KEY, 'old')]);
+    stage.wait();
+    stage.write(other, [removeRecord(KEY), removeRecord(seen)]);
+    stage.write(stage.writer, [set(KEY, BAD), set(seen, BAD)]);
+    stage.wait();
+    // The connection delivers the copies, and breaks before the deletes have arrived.
+    stage.onStep = (node) => {
+      if (node === a && stage.isReady(a, other)) cluster.ways.hold(other.index, a.index, true, cluster.nowMs);
+    };
+    stage.connect(other, a);
+    stage.wait();
+    stage.onStep = () => {};
+    stage.expect('Stalled', other, KEY, 'old');
+    stage.expect('Stalled', a, seen, 'old');
+    stage.disconnect(other);
+    cluster.ways.hold(other.index, a.index, false, cluster.nowMs);
+    stage.end('OtherUndone', KEY, 'old');
+    stage.expect('OtherUndone', a, seen, '');
+  },
+
+  'a reset of the original is judged by what it does to the copy'(stage) {
+    stage.write(stage.a, [addToCounter(KEPT_COUNT, 5)]);
+    stage.wait();
+    stage.disconnect(stage.other);
+    for (const leaf of [stage.writer, stage.other]) stage.write(leaf, [resetCounter(KEPT_COUNT)]);
+    stage.wait();
+    stage.end('NotReverted', KEPT_COUNT, '5');
+  },
+
+  'the members of a leaf take turns to refuse a reset, so nobody counts it twice'(stage) {
+    stage.write(stage.a, [addToCounter(KEPT_COUNT, 5)]);
+    for (const leaf of [stage.writer, stage.other]) stage.connect(leaf, stage.b);
+    stage.onStep = (node) => {
+      if (Number(stage.read(node, KEPT_COUNT)) > 5) failure('Miscounted', `${node.name} counts two copies.`);
+    };
+    for (const isPartitioned of [false, false, true]) {
+      stage.wait(20_000);
+      if (isPartitioned) stage.disconnect(stage.a, [stage.b]);
+      stage.write(stage.writer, [resetCounter(KEPT_COUNT)]);
+      stage.wait();
+      stage.expect('NotReverted', stage.writer, KEPT_COUNT, '5');
+    }
+    stage.wait(30_000);
+    stage.end('Miscounted', KEPT_COUNT, '5');
   },
 
   'a copy loses against a write that would have beaten the original'(stage) {

@@ -57,6 +57,8 @@ interface Case {
   readonly outcome: readonly (readonly [Path, string])[];
   /** What nobody but the writer may ever hold. */
   readonly secrets?: readonly (readonly [Path, string])[];
+  /** What a member writes before `bad`, while the writer of `other` is cut off. */
+  readonly unseen?: readonly Edit[];
 }
 
 const CASES: readonly ((key: string, random: Random) => Case)[] = [
@@ -128,6 +130,23 @@ const CASES: readonly ((key: string, random: Random) => Case)[] = [
   },
 ];
 
+/** Cases for a run in which the writer of `other` is a leaf that is cut off. */
+const OFFLINE_CASES: readonly ((key: string) => Case)[] = [
+  (key) => {
+    const path = register(key);
+    const [first, unseen, bad] = [[set(path, 'first')], [set(path, 'old')], [[set(path, BAD)]]];
+    return { first, unseen, bad, other: [removeRecord(path)], law: 'NotReverted', outcome: [[path, 'old']] };
+  },
+  (key) => {
+    const path = counter(`${key}!`);
+    const [first, bad] = [[addToCounter(path, 5)], [[resetCounter(path)]]];
+    return { first, bad, other: [resetCounter(path)], law: 'NotReverted', outcome: [[path, '5']] };
+  },
+];
+
+/** The greatest correct value of any counter in these cases. Two copies of a chain exceed it. */
+const SUM_MAX = 7;
+
 export const engineOf = ({ core }: SimulatedNode): Replica['engine'] => (core as Replica).engine;
 
 /** A cluster whose members have write rules. */
@@ -192,6 +211,9 @@ export class RuledCluster {
 
   /** Checks that all nodes hold the same live dots, and that no consistency guard had to repair anything. */
   checkConverged(): void {
+    const alarms = this.cluster.disasters.hasGoneBack
+      ? /^(bug|refused: message)/
+      : /^(bug|guard: (dots|alarm)|refused: message)/;
     const { start, end } = keyRange('');
     const contents = this.cluster.nodes.map((node) =>
       [...engineOf(node).rows(start, end)]
@@ -205,16 +227,25 @@ export class RuledCluster {
     if (odd !== undefined) failure('Diverged', `${odd.name} differs from A.`);
     for (const node of this.cluster.nodes) {
       const { counts } = this.cluster.processes.statusOf(node);
-      const alarm = Object.keys(counts).find((name) => /^(bug|guard: (dots|alarm)|refused: message)/.test(name));
+      const alarm = Object.keys(counts).find((name) => alarms.test(name));
       if (alarm !== undefined) failure('Diverged', `${node.name} counted "${alarm}".`);
+      // A leaf's clock may have events that were lost with a disk. It cannot pass on those that it does not hold.
+      if (node.role === 'leaf' && this.cluster.disasters.hasGoneBack) continue;
       if (!engineOf(this.members[0] as SimulatedNode).clock.contains(engineOf(node).clock))
         failure('Diverged', `A lacks events of ${node.name}.`);
     }
   }
 }
 
-/** Runs one seed, and returns the replicas' counts. Throws `SimulationFailure`. */
-export function simulateRules(seed: number, tell?: (line: string) => void): ReadonlyMap<string, number> {
+/**
+ * Runs one seed, and returns the replicas' counts. With `isRollingBack`, a node that makes none of the writes is
+ * restored from a backup. Throws `SimulationFailure`.
+ */
+export function simulateRules(
+  seed: number,
+  tell?: (line: string) => void,
+  isRollingBack = false,
+): ReadonlyMap<string, number> {
   const random = Random.of(seed, 8);
   // With different rules, only convergence is promised.
   const isUniform = random.chance(0.8);
@@ -233,13 +264,34 @@ export function simulateRules(seed: number, tell?: (line: string) => void): Read
   for (const { first = [] } of cases) ruled.write(random.pick([writer, other, ...members]), first);
   cluster.run(3_000);
 
-  if (isUniform) ruled.onStep = (node) => node !== writer && checkUnseen(ruled, node, cases);
+  // Only a lost connection lets two members each copy a chain, and then only a leaf can hold both copies.
+  let isCalm = true;
+  const cut = (node: SimulatedNode, others?: readonly SimulatedNode[]): void => {
+    isCalm = false;
+    ruled.disconnect(node, others);
+  };
+  if (isUniform)
+    ruled.onStep = (node) => {
+      if (node !== writer) checkUnseen(ruled, node, cases);
+      if (isCalm || node.role === 'member') checkCountedOnce(ruled, node, cases);
+    };
   // The concurrent writes happen at one instant, or while the other writer is cut off.
   const rival = random.pick([other, other, random.pick(members)]);
   const isRivalAway = random.chance(0.5);
-  if (isRivalAway) ruled.disconnect(rival);
-  if (random.chance(0.4)) ruled.disconnect(writer);
-  if (random.chance(0.3)) ruled.disconnect(random.pick(members), members);
+  const more = Random.of(seed, 9);
+  if (isRivalAway && rival === other && more.chance(0.5)) {
+    const offline = more.pick(OFFLINE_CASES)('offline');
+    ruled.write(more.pick(members), offline.first ?? []);
+    cluster.run(3_000);
+    cut(rival);
+    ruled.write(more.pick(members), offline.unseen ?? []);
+    cluster.run(3_000);
+    cases.push(offline);
+  } else if (isRivalAway) cut(rival);
+  const restored = isRollingBack ? more.pick([watcher, ...members, ...members].filter((node) => node !== rival)) : null;
+  const backup = restored?.disk.backup();
+  if (random.chance(0.4)) cut(writer);
+  if (random.chance(0.3)) cut(random.pick(members), members);
   const writeOthers = (): void => {
     for (const each of cases) ruled.write(rival, each.other ?? []);
   };
@@ -253,12 +305,19 @@ export function simulateRules(seed: number, tell?: (line: string) => void): Read
     const fault = random.pick(['attach', 'attach', 'cut', 'heal', 'crash']);
     if (fault === 'attach') attach(random.pick(leaves));
     else if (fault === 'heal') ruled.connectMembers();
-    else if (fault === 'cut') ruled.disconnect(node);
+    else if (fault === 'cut') cut(node);
     else {
+      isCalm = false;
       cluster.disasters.crash(node);
       cluster.processes.start(node);
       cluster.run(100);
     }
+  }
+  if (restored && backup) {
+    cluster.run(more.pick([10, 40, 200, 2_000]));
+    isCalm = false;
+    cluster.disasters.restore(restored, backup);
+    cluster.run(100);
   }
   for (let turn = 0; turn < 2; turn++) {
     ruled.connectMembers();
@@ -267,18 +326,35 @@ export function simulateRules(seed: number, tell?: (line: string) => void): Read
   }
 
   ruled.checkConverged();
-  for (const { law, outcome } of isUniform ? cases : [])
+  // A copy may outlive its note on a leaf. Then neither a concurrent write nor a second copy removes it.
+  const { clock } = engineOf(members[0] as SimulatedNode);
+  const hasLostEvents = leaves.some((leaf) => !clock.contains(engineOf(leaf).clock));
+  const promised = cases.filter(({ law }) => isUniform && !(hasLostEvents && law === 'OtherUndone'));
+  for (const { law, outcome } of promised)
     for (const [path, expected] of outcome) {
-      const found = ruled.read(writer, path).slice(0, 40);
+      const values = ruled.read(writer, path).split(',');
+      const found = (hasLostEvents ? [...new Set(values)] : values).join().slice(0, 40);
       if (found !== expected) failure(law, `${JSON.stringify(path)} is "${found}" instead of "${expected}".`);
     }
   const noticesAt = (node: SimulatedNode, prefix: Path): number =>
     [...engineOf(node).rows(prefix, `${prefix}\xff`)].length;
   if (noticesAt(watcher, NOTICES) > 0) failure('RefusedSeen', `${watcher.name} has the notices of another leaf.`);
   const stored = noticesAt(members[0] as SimulatedNode, noticesOf(writer.id));
-  if (noticesAt(writer, NOTICES) !== stored || (isUniform && stored === 0 && !cases.some(({ other }) => other)))
+  const told = noticesAt(writer, NOTICES);
+  if (
+    told < stored ||
+    (told > stored && !hasLostEvents) ||
+    (isUniform && told === 0 && !cases.some(({ other }) => other))
+  )
     failure('NotTold', `${writer.name} lacks a notice.`);
   return cluster.collectCounts();
+}
+
+function checkCountedOnce(ruled: RuledCluster, node: SimulatedNode, cases: readonly Case[]): void {
+  for (const [path] of cases.flatMap(({ outcome }) => outcome)) {
+    const sum = isCounter(path) ? Number(ruled.read(node, path)) : 0;
+    if (sum > SUM_MAX && sum < TOO_MUCH / 2) failure('Miscounted', `${node.name} counts two copies of a chain.`);
+  }
 }
 
 function checkUnseen(ruled: RuledCluster, node: SimulatedNode, cases: readonly Case[]): void {

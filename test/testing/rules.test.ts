@@ -10,6 +10,11 @@ test.each(RULE_SCRIPT_NAMES)('%s', { timeout: 60_000 }, (name) => {
   expect(() => runRuleScript(name, 1)).not.toThrow();
 });
 
+test('the laws hold when a disk is restored from a backup', { timeout: 300_000 }, () => {
+  for (const seed of [39, 149, ...Array.from({ length: runs(4) }, (_, at) => 1_000 * (SEED - 1) + at)])
+    expect(() => simulateRules(seed, undefined, true), `seed ${seed}`).not.toThrow();
+});
+
 test('the laws hold in random runs', { timeout: 300_000 }, () => {
   const seeds = [...KEPT, ...Array.from({ length: runs(10) }, (_, at) => 1_000 * (SEED - 1) + at)];
   const refusedCounts = seeds.map((seed) => {

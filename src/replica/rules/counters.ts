@@ -19,6 +19,7 @@ import type { Path } from '../../../crdts/path.ts';
 import { type Entry, ofKind } from '../../../crdts/record.ts';
 import { type Chain, chainOf, isCounterPresent, readMark, type Totals } from '../../../crdts/types/counter.ts';
 import { type Copy, isSameDot, type Notes, type Stretch, type Write } from './notes.ts';
+import type { Change } from './rule.ts';
 import { byDot, CORRECTION_TIME, except } from './values.ts';
 
 /** A refused reset of more chains is corrected by one copy of their sum. */
@@ -137,7 +138,20 @@ export class CounterCorrections {
 
   /** Applies resets to the corrections that they had not seen, and cancels spare copies. It is idempotent. */
   settle(path: Path): void {
-    const { entries } = this.#engine.read(path);
+    const { raised, unwanted } = this.#dueIn(this.#engine.read(path).entries, []);
+    if (raised.length > 0) this.#subtract(path, raised, unwanted);
+  }
+
+  /** Returns the change with what `settle` would add. A reset of an original changes nothing else. */
+  settled(change: Change): Change {
+    const [reset] = ofKind(change.added, 'ghost');
+    if (reset === undefined) return change;
+    const { raised, unwanted } = this.#dueIn(change.after, change.added);
+    return { ...change, after: [...except(change.after, unwanted), { ...reset, body: bodyOf(raised) }] };
+  }
+
+  /** A reset in `judged` counts even if another member has refused it. */
+  #dueIn(entries: readonly Entry[], judged: readonly Entry[]): { raised: Chain[]; unwanted: Entry[] } {
     const resets = ofKind(entries, 'ghost').filter(({ time }) => time !== CORRECTION_TIME);
     const [marks, reset] = [marksIn(entries), marksIn(resets)];
     const due = new Chains();
@@ -146,7 +160,9 @@ export class CounterCorrections {
       const seen = reset.of(chain);
       if (reset.has(chain)) due.raise(chain, sum(seen, lengthAbove(this.#notes.stretchesOf(firstDotOf(chain)), seen)));
       const copy = this.#notes.copyAt(firstDotOf(chain));
-      if (copy?.stretch) copies.push([chain, { ...copy, stretch: copy.stretch }]);
+      if (!copy?.stretch) continue;
+      const refused = judged.some((entry) => isSameDot(entry, copy.refused)) ? null : copy.refused;
+      copies.push([chain, { ...copy, refused, stretch: copy.stretch }]);
     }
     copies.sort(
       ([a, ofA], [b, ofB]) =>
@@ -165,21 +181,26 @@ export class CounterCorrections {
     const ended = new Chains(cancelled);
     const unwanted = ofKind(entries, 'live').filter((entry) => ended.has(chainOf(entry)));
     const raised = due.all.filter((chain) => ended.has(chain) || sizeOf(above(chain, marks.of(chain))) > 0);
-    if (raised.length > 0) this.#subtract(path, raised, unwanted);
+    return { raised, unwanted };
   }
 
   #subtract(path: Path, marks: readonly Chain[], unwanted: readonly Entry[]): void {
-    const writer = new Writer();
-    for (const { actor, begin, plus, minus } of marks) {
-      writer.byteString(actor);
-      for (const number of [begin, plus, minus]) writer.varint(number);
-    }
-    const body = writer.finish();
+    const body = bodyOf(marks);
     this.#write(
       { path, decide: (seen) => ({ keep: except(seen, unwanted), kind: 'ghost', body, expires: 0 }) },
       CORRECTION_TIME,
     );
   }
+}
+
+/** Returns the body of a reset tombstone. */
+function bodyOf(marks: readonly Chain[]): Uint8Array {
+  const writer = new Writer();
+  for (const { actor, begin, plus, minus } of marks) {
+    writer.byteString(actor);
+    for (const number of [begin, plus, minus]) writer.varint(number);
+  }
+  return writer.finish();
 }
 
 function merged(losses: readonly Loss[]): readonly Loss[] {

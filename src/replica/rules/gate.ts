@@ -10,17 +10,20 @@
  * ⚑ refusal-waits: a correction can restore only what this member has. So while the leaf has events of others that are
  * missing here, a batch that is not allowed is *postponed*: its message is refused, and the leaf sends it again later.
  * This also keeps a write that the leaf only forwards from being refused in its name.
+ * ⚑ refusal-once: a leaf sends a write to all of its members, and would add up their copies of a counter. So they take
+ * turns to refuse a reset.
  */
 import { Clock, type DotSet } from '../../../crdts/clock.ts';
 import type { Dot } from '../../../crdts/dot.ts';
 import { type Path, SYSTEM } from '../../../crdts/path.ts';
 import { type Entry, join, ofKind, type SentRecord } from '../../../crdts/record.ts';
+import { chainBegin } from '../../../crdts/types/counter.ts';
 import type { Grant } from '../../cluster/grants.ts';
 import type { Core, Now } from '../../sync/core.ts';
 import type { Link } from '../../sync/link.ts';
 import type { Gate, Intake } from '../../sync/receiver.ts';
 import { isNote, isSameDot } from './notes.ts';
-import type { Change, Refusal } from './rule.ts';
+import { type Change, isCounter, type Refusal } from './rule.ts';
 import { CORRECTION_TIME, except, type Meeting } from './values.ts';
 
 /** Bytes held for one leaf, and for all together. Each leaf may always use `HELD_BYTES_MIN`. */
@@ -34,6 +37,9 @@ const HELD_MESSAGES_MAX = 1_000;
 const HOLD_MS = 10_000;
 /** How long to wait for events that no connected member reports. */
 const PATIENCE_MS = 5_000;
+/** How long a member leaves the refusal of a reset to each member before it. A leaf has at most three members. */
+const TURN_MS = 5_000;
+const TURNS_MAX = 2;
 /** Dots read from the index at a time. */
 const WALK_DOTS = 2_000;
 
@@ -93,6 +99,8 @@ export class LinkGate implements Gate {
   #start: { readonly ahead: Clock; readonly behind: Clock } | null = null;
   /** What the leaf had and this member lacked when a batch was first postponed, and the leaf's events at that time. */
   #wait: { readonly awaited: Clock; readonly events: Clock; readonly sinceMs: number } | null = null;
+  /** The leaf's unsent events when a refusal was first left to another member. */
+  #turn: { readonly events: Clock; readonly sinceMs: number } | null = null;
 
   constructor(parts: GateParts) {
     this.#parts = parts;
@@ -247,8 +255,11 @@ export class LinkGate implements Gate {
     this.#link.refused = Math.max(this.#link.refused, message.number);
   }
 
-  /** Joins or reverts one batch. Returns false if it is postponed. */
-  #decide(all: readonly Omit<Arrival, 'message' | 'event'>[]): boolean {
+  /**
+   * Joins or reverts one batch. Returns false if it is postponed.
+   * ⚑ dead-last: with `isDead`, an allowed removal is left to the round, which may still fail.
+   */
+  #decide(all: readonly Omit<Arrival, 'message' | 'event'>[], isDead = false): boolean {
     const { engine } = this.#core;
     const { intake } = this.#parts;
     intake.arriving(all.map(({ record }) => record));
@@ -265,10 +276,13 @@ export class LinkGate implements Gate {
     });
     const changed = [...changes.values()];
     const refusal = changed.length === 0 ? null : this.#judge.judge(changed, this.#token);
-    if ((refusal !== null || changed.some((each) => this.#mayBeCorrection(each))) && this.#mustWait(changed)) {
+    const isEarly = refusal !== null && changed.some(endsChain) && !this.#hasTurn();
+    const mayWait = refusal !== null || changed.some((each) => this.#mayBeCorrection(each));
+    if ((mayWait && this.#mustWait(changed)) || isEarly) {
       this.#core.count('rules: postponed');
       return false;
     }
+    if (refusal === null && isDead) return true;
     if (refusal !== null) this.#judge.revert(changed, refusal, this.#link);
     else {
       for (const { record, ahead, covered } of batch) {
@@ -289,6 +303,21 @@ export class LinkGate implements Gate {
       batch.map(({ record }) => record),
     );
     return true;
+  }
+
+  /** The leaf's members go by id. Once one has answered, the others lack its events and `#mustWait` for them. */
+  #hasTurn(): boolean {
+    const { engine, identity, forwarding } = this.#core;
+    const { monoMs } = this.#parts.now();
+    const { rights, peer } = this.#link;
+    const events = rights?.ownOf(peer.ahead) ?? NOTHING;
+    // A removal without any event must get its turn too.
+    if (this.#turn === null || (!events.isEmpty && engine.clock.contains(this.#turn.events)))
+      this.#turn = { events, sinceMs: monoMs };
+    const earlier = [...identity.members()].filter(
+      (node) => node < identity.node && forwarding.secondHop?.reaches(this.#link, node),
+    );
+    return monoMs - this.#turn.sinceMs >= TURN_MS * Math.min(earlier.length, TURNS_MAX);
   }
 
   /** A leaf forwards another member's correction without its note, so that member had better deliver it. */
@@ -332,7 +361,7 @@ export class LinkGate implements Gate {
     for (const rest = dead.clone(); !rest.isEmpty; )
       for (const { path } of engine.walk(rest, WALK_DOTS)) if (path[0] !== SYSTEM) paths.add(path);
     return [...paths].every((path) =>
-      this.#decide([{ record: { path, entries: [], causalContext: null }, ahead: NOTHING, covered: dead }]),
+      this.#decide([{ record: { path, entries: [], causalContext: null }, ahead: NOTHING, covered: dead }], true),
     );
   }
 
@@ -392,12 +421,15 @@ export class LinkGate implements Gate {
       sent: entries,
       added,
       theirCoverage,
-      hadSeen: (event, original) => this.#hadSeen(event, original),
+      mayHaveSeen: (event, original) => this.#mayHaveSeen(event, original),
     };
   }
 
-  /** A leaf's unsent event may be overtaken by a copy. If it was written offline, the leaf's clock of that time decides. */
-  #hadSeen({ actor, n }: Dot, original: Dot): boolean {
+  /**
+   * A leaf's unsent overwrite may be overtaken by a copy. If it was written offline, the leaf's clock of that time
+   * decides. That is an estimate, so it is not used for a delete. An overwrite wins against the copy in any case.
+   */
+  #mayHaveSeen({ actor, n }: Dot, original: Dot): boolean {
     if (this.#link.rights === null || this.#core.identity.nodeOf(actor) !== this.#link.info?.node) return false;
     const start = this.#start;
     return start === null || !start.ahead.has(actor, n) || !start.behind.has(original.actor, original.n);
@@ -405,5 +437,13 @@ export class LinkGate implements Gate {
 }
 
 type Apply = Parameters<Gate['records']>[3];
+
+/** Whether the correction of this change would include a copy of a counter's chain. */
+function endsChain({ path, before, after }: Change): boolean {
+  if (!isCounter(path)) return false;
+  const nameOf = (entry: Entry): string => entry.actor + chainBegin(entry);
+  const kept = new Set(ofKind(after, 'live').map(nameOf));
+  return ofKind(before, 'live').some((entry) => !kept.has(nameOf(entry)));
+}
 
 const either = (a: DotSet, b: DotSet): DotSet => ({ has: (actor, n) => a.has(actor, n) || b.has(actor, n) });

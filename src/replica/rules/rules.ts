@@ -103,7 +103,8 @@ export class Rules {
   judge(changes: readonly Change[], token: Grant | null): Refusal | null {
     const { wallMs } = this.#parts.now();
     for (const change of this.#rules.length === 0 ? [] : changes) {
-      for (const write of writesOf(change, token, wallMs)) {
+      const outcome = this.hasNotes && isCounter(change.path) ? this.#counters.settled(change) : change;
+      for (const write of writesOf(outcome, token, wallMs)) {
         const reason = this.#ask(write);
         if (reason !== null) return { path: change.path, key: write.key, reason };
       }

@@ -29,7 +29,7 @@ export interface Meeting {
   readonly added: readonly Entry[];
   readonly theirCoverage: DotSet;
   /** Whether the sender wrote `event` itself, and had seen `original` by then as far as is known. */
-  readonly hadSeen: (event: Entry, original: Dot) => boolean;
+  readonly mayHaveSeen: (event: Entry, original: Dot) => boolean;
 }
 
 export const byDot = (a: Dot, b: Dot): number => (a.actor === b.actor ? a.n - b.n : a.actor < b.actor ? -1 : 1);
@@ -83,7 +83,7 @@ export class ValueCorrections {
   }
 
   /** The sender brings a later event, and has lost the original to it. */
-  #wasReplacedThere({ sent, added, theirCoverage, hadSeen }: Meeting, entry: Entry, copy: Copy): boolean {
+  #wasReplacedThere({ sent, added, theirCoverage, mayHaveSeen }: Meeting, entry: Entry, copy: Copy): boolean {
     const { original } = copy;
     const later = added.filter((each) => isLater(each, entry, copy));
     if (later.length === 0 || !theirCoverage.has(original.actor, original.n)) return false;
@@ -94,6 +94,9 @@ export class ValueCorrections {
         this.#standsFor(each, copy) ||
         (each.kind !== 'ghost' && !added.includes(each) && this.#engine.pathOf(each.actor, each.n) === null),
     );
+    // A delete then counts only if it names the value (writing.ts). In doubt, the value stays.
+    const hadSeen = (event: Entry, dot: Dot): boolean =>
+      event.kind === 'ghost' ? event.expires === entry.time : mayHaveSeen(event, dot);
     return !isUnclear || later.some((each) => hadSeen(each, original));
   }
 
