@@ -317,6 +317,11 @@ export function simulateRules(
     cluster.run(more.pick([10, 40, 200, 2_000]));
     isCalm = false;
     cluster.disasters.restore(restored, backup);
+    // A store without seeds does this when it opens. A member that stays joining waits for the lost events.
+    if (members.length === 1 && restored.role === 'member') {
+      cluster.processes.call(restored, (now) => restored.core?.standAlone(now));
+      cluster.processes.after(restored);
+    }
     cluster.run(100);
   }
   for (let turn = 0; turn < 2; turn++) {

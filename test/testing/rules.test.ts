@@ -11,7 +11,7 @@ test.each(RULE_SCRIPT_NAMES)('%s', { timeout: 60_000 }, (name) => {
 });
 
 test('the laws hold when a disk is restored from a backup', { timeout: 300_000 }, () => {
-  for (const seed of [39, 149, ...Array.from({ length: runs(4) }, (_, at) => 1_000 * (SEED - 1) + at)])
+  for (const seed of [39, 251, ...Array.from({ length: runs(4) }, (_, at) => 1_000 * (SEED - 1) + at)])
     expect(() => simulateRules(seed, undefined, true), `seed ${seed}`).not.toThrow();
 });
 
