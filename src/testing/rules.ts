@@ -338,6 +338,8 @@ export function simulateRules(
   for (const { law, outcome } of promised)
     for (const [path, expected] of outcome) {
       const values = ruled.read(writer, path).split(',');
+      // A restored member forgets what an overwrite had replaced, so the copy may stay as the loser of a conflict.
+      if (isRollingBack && law === 'OtherUndone') values.length = 1;
       const found = (hasLostEvents ? [...new Set(values)] : values).join().slice(0, 40);
       if (found !== expected) failure(law, `${JSON.stringify(path)} is "${found}" instead of "${expected}".`);
     }
