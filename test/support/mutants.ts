@@ -988,6 +988,30 @@ export const MUTANTS: readonly Mutant[] = [
     patches: [patch('src/replica/rules/counters.ts', 'if (reset.has(chain)) due', 'if (!reset.has(chain)) due')],
   },
   {
+    rule: 'refusal-follows',
+    without: "a leaf's tombstone names what it deleted",
+    ruled: 'a delete that a copy has overtaken removes it only if it had seen the original',
+    patches: [patch('src/replica/writing.ts', 'namingDeleted(edit) : edit', 'edit : edit')],
+  },
+  {
+    rule: 'refusal-follows',
+    without: 'a copy stays if it is unclear what a delete had seen',
+    ruled: 'a delete that a copy has overtaken removes it only if it had seen the original',
+    patches: [patch('src/replica/rules/values.ts', 'event.expires === entry.time', 'mayHaveSeen(event, dot)')],
+  },
+  {
+    rule: 'refusal-follows',
+    without: 'a reset is judged with its effect on copies',
+    ruled: 'a reset of the original is judged by what it does to the copy',
+    patches: [patch('src/replica/rules/rules.ts', 'this.#counters.settled(change)', 'change')],
+  },
+  {
+    rule: 'refusal-once',
+    without: "a leaf's members take turns to refuse a reset",
+    ruled: 'the members of a leaf take turns to refuse a reset, so nobody counts it twice',
+    patches: [patch('src/replica/rules/gate.ts', ' || isEarly)', ')')],
+  },
+  {
     rule: 'refusal-time',
     without: 'a copy keeps the timestamp of its original',
     ruled: 'a copy loses against a write that would have beaten the original',
