@@ -1,17 +1,20 @@
+/** The bundles that `npm run build` makes after tsc has compiled the library. */
+
+import { fileURLToPath } from 'node:url';
+import { defineConfig } from 'rolldown';
+import { leafOnly } from './bundling/leaf-only.ts';
+import { required } from './bundling/required.ts';
+import { shorten } from './bundling/shorten.ts';
+import manifest from './package.json' with { type: 'json' };
+
 /**
- * How `npm run build:browser` makes dist/browser, which the package has for web pages and a node serves to them.
+ * dist/browser, which the package has for web pages and a node serves to them.
  *
  * All that a page loads at once is one file: names need not be the same in several, and what is compressed together is smaller.
  * The plugins in bundling/ remove what only a member runs, and shorten internal names.
  * test/project/bundle-size.test.ts holds its size. What is imported dynamically has files of its own.
  */
-
-import { fileURLToPath } from 'node:url';
-import { defineConfig } from 'rolldown';
-import { leafOnly } from './bundling/leaf-only.ts';
-import { shorten } from './bundling/shorten.ts';
-
-export default defineConfig({
+const browser = defineConfig({
   input: { index: 'src/browser/index.ts' },
   platform: 'browser',
   plugins: [leafOnly(), shorten()],
@@ -37,3 +40,30 @@ export default defineConfig({
     codeSplitting: { groups: [{ name: 'store', tags: ['$initial'] }] },
   },
 });
+
+const packages = Object.keys({
+  ...manifest.dependencies,
+  ...manifest.optionalDependencies,
+  ...manifest.peerDependencies,
+});
+
+/**
+ * dist/bin, the `hearsay` command. Node takes longer to find and link hundreds of modules than most commands take to run, so the
+ * command has its own copy of the library, in a few files. A `--rules` file that imports `hearsay` loads the other copy;
+ * `instanceof HearsayError` matches the errors of both.
+ */
+const command = defineConfig({
+  input: { hearsay: './bin/hearsay.ts' },
+  platform: 'node',
+  plugins: [required(packages)],
+  transform: { target: 'es2023' },
+  output: {
+    dir: 'dist/bin',
+    cleanDir: true,
+    comments: { jsdoc: false },
+    // Two levels below dist, where src/store/serving.ts expects to be when it looks for dist/browser.
+    chunkFileNames: 'chunks/[name].js',
+  },
+});
+
+export default [browser, command];
