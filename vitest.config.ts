@@ -40,6 +40,9 @@ export default defineConfig(({ mode }) => {
   const env = {
     HEARSAY_TEST_EFFORT: process.env['HEARSAY_TEST_EFFORT'] ?? String(effort),
     HEARSAY_TEST_SEED: process.env['HEARSAY_TEST_SEED'] ?? String(seed),
+    // Node spends 0.1 s on extra certificates at every start. Only npm needs them (test/support/package.ts).
+    NODE_EXTRA_CA_CERTS: '',
+    HEARSAY_TEST_CA_CERTS: process.env['NODE_EXTRA_CA_CERTS'] ?? '',
   };
   if (mode === 'explore')
     console.log(
@@ -54,6 +57,10 @@ export default defineConfig(({ mode }) => {
       setupFiles: ['test/support/setup.ts'],
       // Processes, not threads: a native addon or a test that kills its process must not take its neighbours along.
       pool: 'forks',
+      // The simulator and the property tests allocate many short-lived objects. A larger young generation collects them less often.
+      execArgv: ['--min-semi-space-size=32', '--max-semi-space-size=64'],
+      // Each mutant is a finished bundle. Vite would take longer to transform it than the simulator takes to catch it.
+      server: { deps: { external: [/\/hearsay-mutants-/] } },
       // Most tests need milliseconds, and those that start processes some seconds; on a busy machine ten times as much.
       // A higher effort gets more time.
       testTimeout: 60_000 * (1 + Number(env.HEARSAY_TEST_EFFORT)),

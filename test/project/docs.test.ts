@@ -10,7 +10,7 @@ import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { LAN_ADDRESS, run, type StartedNode, startNode } from '../support/cli-process.ts';
+import { LAN_ADDRESS, pause, run, type StartedNode, startNode } from '../support/cli-process.ts';
 import { freeUdpPort, multicastProblem } from '../support/multicast.ts';
 
 const repository = fileURLToPath(new URL('../..', import.meta.url));
@@ -145,7 +145,7 @@ describe('commands in the documents', () => {
       const { key } = JSON.parse((await run(['invite', '--json', '--url', ann.url])).out) as { key: string };
       const bob = await startNode(['--dir', bobDir, '--lan', ...lan], { env: { HEARSAY_KEY: key } });
       expect(await bob.line()).toContain('"ready"');
-      while ((await run(['ls', '--keys', '--url', ann.url])).out !== `${dirs.join('\n')}\n`);
+      while ((await run(['ls', '--keys', '--url', ann.url])).out !== `${dirs.join('\n')}\n`) await pause();
       await Promise.all([ann.stop(), bob.stop()]);
       await (await startNode(['--dir', annDir, '--lan', ...lan])).stop();
     },

@@ -64,7 +64,7 @@ async function outcomeOf(child: ChildProcess): Promise<Outcome> {
   return { code, signal, out, err };
 }
 
-/** Before a command is run again, to see whether something has come about: starting it takes a core for a third of a second. */
+/** Before a command is run again, to see whether something has come about: each start keeps a core busy. */
 export const pause = (): Promise<void> => sleep(200);
 
 /** Runs a command to its end. */

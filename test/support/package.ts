@@ -77,7 +77,11 @@ async function expectRun(cwd: string, command: string, args: readonly string[]):
 export function run(cwd: string, command: string, args: readonly string[], timeoutMs = 120_000): Promise<Outcome> {
   return new Promise((resolve) => {
     const limits = { timeout: timeoutMs, maxBuffer: 64 * 2 ** 20 };
-    const child = execFile(command, args, { cwd, ...limits }, (error, output, errors) => {
+    const env = {
+      ...process.env,
+      ...(command === 'npm' && { NODE_EXTRA_CA_CERTS: process.env['HEARSAY_TEST_CA_CERTS'] }),
+    };
+    const child = execFile(command, args, { cwd, env, ...limits }, (error, output, errors) => {
       const commandLine = [command, ...args].join(' ');
       const end = error === null ? '' : `\n${error.killed === true ? 'killed: it did not end' : `exit: ${error.code}`}`;
       resolve({ succeeded: error === null, output, all: `${commandLine}\n${output}${errors}${end}` });

@@ -28,18 +28,26 @@ export const LONG: readonly string[] = files(`
 
 /**
  * Files that may share a process, which saves loading and warming up the source for each of them: about a second a file.
- * They must change no global state: no stubs, no fake timers, no package that registers itself.
+ * They must change no global state: no stubs, no fake timers, no package that registers itself. Vitest restores spies after each file.
  */
 export const SHARING: readonly string[] = files(`
-  auth/keys-and-tokens backup/backup bin/progress bin/text browser/msgpack browser/primitives client/waits
-  cluster/detector cluster/placement crdts/clock crdts/dot-index crdts/engine crdts/error-class crdts/handles
-  crdts/record crdts/types crdts/value http/files http/inspect http/invitations http/json-text http/openapi
-  http/origins http/resume http/roles http/sockets inspect/inspect inspect/listing node/cluster node/node
-  project/error-codes project/fixtures project/rules protocol/codec quorum/levels quorum/requests
-  repair/corrupt-values repair/verify replica/feed replica/holding replica/liveness replica/membership
-  replica/removals replica/replica replica/writer-ids storage/file-owners storage/new-rows storage/pending
-  storage/write-ahead-log store/leaf-status store/read-only sync/gaps sync/gone sync/grants sync/parts sync/relays
-  sync/traces sync/weight testing/convergence testing/simulator transport/noise
+  auth/keys-and-tokens auth/user-tokens backup/backup backup/maintenance bin/progress bin/text browser/msgpack
+  browser/primitives browser/seal browser/sha256 client/waits cluster/detector cluster/placement
+  collections/collection collections/query crdts/clock crdts/document-log crdts/dot-index crdts/editing crdts/engine
+  crdts/error-class crdts/handles crdts/large-clocks crdts/large-counters crdts/positions crdts/record crdts/types
+  crdts/value discovery/seeker e2e/cli/completion e2e/cli/keys e2e/cli/list-types e2e/cli/messages e2e/cli/new
+  e2e/cli/node e2e/cli/startup files/files files/server http/cluster http/files http/inspect http/invitations
+  http/json-text http/openapi http/origins http/resume http/roles http/sockets inspect/inspect inspect/listing
+  live/consistent-view live/undo-property live/values node/cluster node/connection-limit node/mesh node/node
+  node/reused-address node/user-tokens node/wall-clock project/api-reference project/bundle-size project/bundlers
+  project/bundling project/crdts-size project/error-codes project/fixtures project/rules protocol/codec quorum/levels
+  quorum/requests repair/corrupt-values repair/verify replica/feed replica/holding replica/links replica/liveness
+  replica/membership replica/removals replica/replica replica/rights replica/writer-ids storage/file-owners
+  storage/new-rows storage/pending storage/write-ahead-log store/inspector store/leaf-status store/old-clocks
+  store/read-only store/scan store/user-tokens store/watch-index sync/clock-bases sync/gaps sync/gone sync/grants
+  sync/idle-leaves sync/large-counters sync/old-stores sync/parking sync/parts sync/prompt-rounds sync/relays
+  sync/shared-delivery sync/traces sync/weight testing/convergence testing/rules testing/simulator
+  transport/admissions transport/noise transport/stream transport/tls
 `);
 
 /** Whether `file`, or a file of test/ that it imports, takes more than the seed from effort.ts. */

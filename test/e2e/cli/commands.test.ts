@@ -23,7 +23,15 @@ import {
   withVariable,
 } from '../../../bin/platform.ts';
 import { generateKey, open } from '../../../src/index.ts';
-import { LAN_ADDRESS, type Outcome, run, Running, type StartedNode, startNode } from '../../support/cli-process.ts';
+import {
+  LAN_ADDRESS,
+  type Outcome,
+  pause,
+  run,
+  Running,
+  type StartedNode,
+  startNode,
+} from '../../support/cli-process.ts';
 import { freeUdpPort, multicastProblem } from '../../support/multicast.ts';
 
 let scratch: string;
@@ -656,7 +664,7 @@ describe('start', () => {
     const { port } = JSON.parse(await node.errorLine('"listening"')) as { port: number };
     node.child.stderr?.destroy();
     const peer = await start('--dir', newDir(), '--join', urlOf('127.0.0.1', port), '--log-level', 'silent');
-    while (!(await run(['status', '--url', peer.url])).out.includes('1 connected'));
+    while (!(await run(['status', '--url', peer.url])).out.includes('1 connected')) await pause();
     await peer.stop();
     expect(await put(urlOf('127.0.0.1', port), 'still', 'here')).toBe(true);
   });
@@ -686,7 +694,7 @@ describe('start', () => {
     const second = await startNode([...options, '--join', url], { env: { HEARSAY_KEY: key } });
     nodes.push(second);
     expect(JSON.parse((await second.line()) ?? '')).toMatchObject({ event: 'ready', peers: ['ann'] });
-    while (!(await run(['status', '--url', second.url])).out.includes('1 of them equal'));
+    while (!(await run(['status', '--url', second.url])).out.includes('1 of them equal')) await pause();
     await second.stop();
     // Neither key nor address is needed again.
     const again = await start(...options);
@@ -712,7 +720,7 @@ describe('start', () => {
     const first = await start('--dir', newDir(), ...leaf);
     expect(JSON.parse((await first.line()) ?? '')).toMatchObject({ event: 'ready' });
     await start('--dir', newDir(), ...leaf);
-    while (!/"tooMany":[1-9]/.test((await run(['status', '--json', '--url', member.url])).out));
+    while (!/"tooMany":[1-9]/.test((await run(['status', '--json', '--url', member.url])).out)) await pause();
     expect((await run(['status', '--url', member.url])).out).toContain('1 connected');
   });
 
