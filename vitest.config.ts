@@ -57,8 +57,6 @@ export default defineConfig(({ mode }) => {
       setupFiles: ['test/support/setup.ts'],
       // Processes, not threads: a native addon or a test that kills its process must not take its neighbours along.
       pool: 'forks',
-      // The simulator and the property tests allocate many short-lived objects. A larger young generation collects them less often.
-      execArgv: ['--min-semi-space-size=32', '--max-semi-space-size=64'],
       // Each mutant is a finished bundle. Vite would take longer to transform it than the simulator takes to catch it.
       server: { deps: { external: [/\/hearsay-mutants-/] } },
       // Most tests need milliseconds, and those that start processes some seconds; on a busy machine ten times as much.
