@@ -2,6 +2,7 @@
 
 import { fileURLToPath } from 'node:url';
 import { defineConfig } from 'rolldown';
+import webConsole from './bundling/console.ts';
 import { leafOnly } from './bundling/leaf-only.ts';
 import { required } from './bundling/required.ts';
 import { shorten } from './bundling/shorten.ts';
@@ -66,4 +67,4 @@ const command = defineConfig({
   },
 });
 
-export default [browser, command];
+export default [browser, webConsole, command];

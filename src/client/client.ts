@@ -33,6 +33,7 @@ import type {
   MadeToken,
   Member,
   Page,
+  Rights,
   Status,
   TokenMode,
 } from './shapes.ts';
@@ -370,6 +371,11 @@ export class Client extends Keys {
   }
 
   // ---------------------------------------------------------------- tokens
+
+  /** Returns what this client may do. */
+  rights({ signal }: CallOptions = {}): Promise<Rights> {
+    return this.#ask('GET', '/v1/rights', { signal });
+  }
 
   async tokens({ signal }: CallOptions = {}): Promise<readonly ListedToken[]> {
     return (await this.#ask<{ items: readonly ListedToken[] }>('GET', '/v1/tokens', { signal })).items;

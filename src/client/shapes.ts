@@ -202,6 +202,17 @@ export interface ImportResult {
 
 export type TokenMode = 'read' | 'write' | 'admin';
 
+/** What a caller may do. */
+export interface Rights {
+  readonly mode: TokenMode;
+  /** The key prefixes that it may read. Null means all keys. */
+  readonly prefixes: readonly string[] | null;
+  /** The key prefixes that it may write. Null means all keys. */
+  readonly writable: readonly string[] | null;
+  /** Null if it sent no token. */
+  readonly token: { readonly id: string; readonly name: string; readonly expiresMs: number | null } | null;
+}
+
 export interface ListedToken {
   readonly id: string;
   readonly name: string;

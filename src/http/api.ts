@@ -17,6 +17,7 @@ import type { Span, Spans } from '../telemetry/spans.ts';
 import { logFieldsOf, parseTraceparent } from '../telemetry/trace-context.ts';
 import type { ApiStore, Logger } from './api-store.ts';
 import type { Authority } from './callers.ts';
+import type { ConsoleFiles } from './console.ts';
 import { corsHeaders, preflightHeaders } from './cors.ts';
 import { ended } from './events.ts';
 import type { Files } from './files.ts';
@@ -42,6 +43,8 @@ export interface ApiOptions extends Partial<Pick<Context, 'leave' | 'metrics' | 
   readonly cors?: readonly string[] | undefined;
   /** Serves GET and HEAD at every path outside the API. By default, nothing is served there. */
   readonly files?: Files | undefined;
+  /** Loads the web console, which is served at `/` and `/ui/` unless there are `files`. */
+  readonly console?: (() => Promise<ConsoleFiles>) | undefined;
   /** Counts responses. */
   readonly meter?: HttpMeter | undefined;
   /** Returns true if the node was removed from its cluster. Responses to writes then carry a warning. */
@@ -174,6 +177,9 @@ export function createApi(store: ApiStore, options: ApiOptions = {}): Api {
         if (pipeline.isClosing) throw closing();
         return files.answer(`/${segments.join('/')}`, request, response, visit.told);
       }
+    }
+    if (options.console !== undefined && visit.method === 'GET' && /^\/(ui(\/.*)?)?$/.test(visit.url)) {
+      return (await options.console()).answer(visit.url, request, response, visit.told);
     }
     try {
       const reply = await pipeline.answer(visit);

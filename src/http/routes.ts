@@ -9,6 +9,7 @@ import { INSPECT_ROUTES } from './routes/inspect.ts';
 import { INVITATION_ROUTES } from './routes/invitations.ts';
 import { KEY_ROUTES } from './routes/keys.ts';
 import { NODE_ROUTES } from './routes/node.ts';
+import { RIGHTS_ROUTE } from './routes/rights.ts';
 import { USER_TOKEN_ROUTES } from './routes/user-tokens.ts';
 
 let document: Uint8Array | undefined;
@@ -27,6 +28,7 @@ export const ROUTES: readonly Route[] = [
   ...KEY_ROUTES,
   ...INSPECT_ROUTES,
   ...CLUSTER_ROUTES,
+  RIGHTS_ROUTE,
   ...USER_TOKEN_ROUTES,
   ...INVITATION_ROUTES,
   ...NODE_ROUTES,

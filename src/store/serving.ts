@@ -47,6 +47,8 @@ export async function serve(
     metrics,
     cors,
     files: dir === null ? undefined : await filesIn(dir, key !== null),
+    console: async () =>
+      new (await import('../http/console.ts')).ConsoleFiles(fileURLToPath(new URL('../console/', BUILD)), key !== null),
     authority: key === null ? undefined : { key, isRevoked: (_, token) => isRevoked(engine, token) },
     userTokens: new UserTokens(node, key),
     leave,

@@ -46,6 +46,7 @@ const ROOMS = [
   'src/telemetry/',
   'src/http/',
   'src/client/',
+  'src/console/',
   'src/node/',
   'src/backup/',
   'src/store/',

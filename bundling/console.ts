@@ -1,0 +1,52 @@
+/** dist/console, the web console that a node serves at /ui/. `npm run build:console` builds it alone. */
+import { readdirSync, readFileSync } from 'node:fs';
+import { defineConfig, type Plugin } from 'rolldown';
+
+const root = new URL('../', import.meta.url);
+const read = (path: string): string => readFileSync(new URL(path, root), 'utf8');
+
+/** The packages in the bundle. Their licences require that their notices are shipped with it. */
+const PACKAGES = ['htm', 'preact', 'uplot'];
+
+/** Joins all CSS files. Those of pages come last, so that they override the shared rules. */
+function styles(): string {
+  const own = readdirSync(new URL('src/console', root), { recursive: true, encoding: 'utf8' })
+    .filter((file) => file.endsWith('.css'))
+    .toSorted();
+  const isOfPage = (file: string): boolean => /[/\\]/.test(file);
+  const files = [...own.filter((file) => !isOfPage(file)), ...own.filter(isOfPage)];
+  return ['node_modules/uplot/dist/uPlot.min.css', ...files.map((file) => `src/console/${file}`)]
+    .map(read)
+    .join('\n')
+    .replace(/\/\*.*?\*\//gs, '')
+    .replace(/\s*\n\s*/g, ' ');
+}
+
+const assets = (): Plugin => ({
+  name: 'console-assets',
+  generateBundle() {
+    const sources = {
+      'index.html': read('src/console/index.html'),
+      'icon.svg': read('src/console/icon.svg'),
+      'console.css': styles(),
+      'licenses.txt': PACKAGES.map((name) => `${name}\n\n${read(`node_modules/${name}/LICENSE`)}`).join('\n\n'),
+    };
+    for (const [fileName, source] of Object.entries(sources)) this.emitFile({ type: 'asset', fileName, source });
+  },
+});
+
+export default defineConfig({
+  input: { console: 'src/console/main.ts' },
+  platform: 'browser',
+  plugins: [assets()],
+  transform: { target: 'es2022' },
+  // The packages may be links to a directory elsewhere.
+  resolve: { symlinks: false },
+  output: {
+    dir: 'dist/console',
+    cleanDir: true,
+    minify: true,
+    comments: false,
+    postBanner: '/*! Includes htm, Preact and uPlot. See licenses.txt. */',
+  },
+});

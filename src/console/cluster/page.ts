@@ -1,0 +1,9 @@
+/** The Cluster page. */
+import type { VNode } from 'preact';
+import { html } from '../html.ts';
+import type { PageProps } from '../router.ts';
+import { PageHeader } from '../states.ts';
+
+export function ClusterPage(_: PageProps): VNode {
+  return html`<${PageHeader} title="Cluster" />`;
+}

@@ -1,0 +1,9 @@
+/** The Health page. */
+import type { VNode } from 'preact';
+import { html } from '../html.ts';
+import type { PageProps } from '../router.ts';
+import { PageHeader } from '../states.ts';
+
+export function HealthPage(_: PageProps): VNode {
+  return html`<${PageHeader} title="Health" />`;
+}

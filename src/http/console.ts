@@ -1,0 +1,41 @@
+/** Serves the files of the web console (src/console) at /ui/. They are public; the API checks the caller. */
+import type { IncomingMessage, ServerResponse } from 'node:http';
+import { ended } from './events.ts';
+import { Files } from './files.ts';
+
+/** The console loads only its own files, calls only its own origin, and cannot be framed. */
+const POLICY = [
+  "default-src 'none'",
+  "script-src 'self'",
+  "style-src 'self'",
+  "img-src 'self'",
+  "connect-src 'self'",
+  "base-uri 'none'",
+  "form-action 'none'",
+  "frame-ancestors 'none'",
+  "require-trusted-types-for 'script'",
+].join('; ');
+
+const HEADERS = {
+  'content-security-policy': POLICY,
+  'cross-origin-opener-policy': 'same-origin',
+  'referrer-policy': 'no-referrer',
+};
+
+type Told = Readonly<Record<string, string>>;
+
+export class ConsoleFiles {
+  readonly #files: Files;
+
+  /** `dir` holds the console's build. */
+  constructor(dir: string, isForAnyHost: boolean) {
+    this.#files = new Files({ dir, buildDir: dir, isForAnyHost });
+  }
+
+  /** Serves a GET or HEAD of `/`, `/ui` or a path below it. Redirects are relative, so they work behind a proxy. */
+  async answer(path: string, request: IncomingMessage, response: ServerResponse, told: Told): Promise<void> {
+    if (path.startsWith('/ui/')) return this.#files.answer(path.slice(3), request, response, { ...told, ...HEADERS });
+    response.writeHead(302, { ...told, location: 'ui/', 'content-length': 0 });
+    await ended(response);
+  }
+}
