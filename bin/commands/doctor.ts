@@ -5,6 +5,8 @@
  * A finding is `good`, `bad` (something does not or will not work), `warning` (it works but needs attention) or
  * `skipped` (the check could not run). The exit code is 1 if any finding is bad. The command changes nothing: it writes
  * one temporary file and removes it. It sends multicast only if the node uses LAN discovery, or with `--lan`.
+ *
+ * The checks that `GET /v1/doctor` also runs are in `diagnose`. Those here test this machine or send packets from it.
  */
 import type { NodeOptions } from '../source.ts';
 import { randomBytes } from 'node:crypto';
@@ -14,14 +16,13 @@ import { createServer, connect as connectTcp } from 'node:net';
 import { networkInterfaces } from 'node:os';
 import { join, resolve } from 'node:path';
 import type { Status } from '../../src/client/index.ts';
+import { diagnose, type Finding, type NodeFacts } from '../../src/http/diagnosis.ts';
 import { HearsayError, loadKey, nearby } from '../../src/index.ts';
 import { connect } from '../client.ts';
 import { keyFileOf } from '../credentials.ts';
 import { EXIT, type Failure, failureOf } from '../failure.ts';
-import { bytesText, offsetText } from '../format.ts';
 import { oneLine, paint, print, printJson } from '../output.ts';
 import { isLoopbackHost } from '../platform.ts';
-import { clockTroubleOf, problemsOf, SKEW_MS, syncText } from './status.ts';
 
 export interface DoctorOptions extends NodeOptions {
   readonly dir: string;
@@ -29,15 +30,7 @@ export interface DoctorOptions extends NodeOptions {
   readonly lan?: boolean;
 }
 
-export type State = 'good' | 'warning' | 'bad' | 'skipped';
-
-export interface Finding {
-  readonly check: string;
-  readonly state: State;
-  readonly text: string;
-  /** The suggested fix, or null if there is nothing to do. */
-  readonly todo: string | null;
-}
+export type { Finding };
 
 type Found = Omit<Finding, 'check'>;
 
@@ -51,21 +44,24 @@ export async function doctor({ json, dir, lan, ...options }: DoctorOptions, vers
   const isHere = isLoopbackHost(connect(options).url.hostname);
   // A local node reports its own data directory.
   const home = (isHere ? status?.storage.dir : null) ?? resolve(dir);
-  const isLanWanted = lan === true || (status !== null && status.peers.discovery !== null);
+  const hasDiscovery = status !== null && status.peers.discovery !== null;
+  const isLanWanted = lan === true || hasDiscovery;
   const noLan = skipped(
     `${status === null ? 'No node is known to use' : 'The node does not use'} LAN discovery. Add --lan to test it anyway.`,
   );
+  const diagnosis = diagnose({ status, disk: diskOf(home), openFilesMax: openFilesLimit() }, oneLine);
+  const diagnosed = (name: string): Found[] => diagnosis.filter(({ check }) => check === name);
   const checks: readonly (readonly [name: string, check: () => Promise<readonly Found[]> | readonly Found[]])[] = [
     ['versions', () => checkVersions(version)],
     ['packages', () => checkPackages()],
-    ['open files', () => [checkOpenFiles()]],
-    ['directory', () => checkDirectory(home)],
+    ['open files', () => diagnosed('open files')],
+    ['directory', () => [...checkDirectory(home), ...diagnosed('directory')]],
     ['keys', () => checkKeys(home)],
-    ['node', () => (refusal === null ? checkNode(status, options.url) : [refusalFinding(refusal)])],
-    ['clocks', () => [...checkOwnClock(status), ...checkClocks(status)]],
-    ['members', () => checkMembers(status)],
+    ['node', async () => (status === null ? [await checkAbsence(refusal, options.url)] : diagnosed('node'))],
+    ['clocks', () => diagnosed('clocks')],
+    ['members', () => checkMembers(status, diagnosed('members'))],
     ['multicast', () => (isLanWanted ? checkMulticast() : [noLan])],
-    ['LAN', () => (isLanWanted ? checkLan(status) : [noLan])],
+    ['LAN', () => (hasDiscovery ? diagnosed('LAN') : isLanWanted ? checkLan() : [noLan])],
   ];
   let isWell = true;
   for (const [check, look] of checks) {
@@ -148,20 +144,6 @@ const OPTIONAL = [
   ['hyperswarm', 'finding peers behind NAT with --swarm'],
 ] as const;
 
-/** Each connection uses a file descriptor. A node may have 10,000 connections, and the store needs a few dozen more. */
-const OPEN_FILES_LEAST = 4_096;
-
-function checkOpenFiles(): Found {
-  const limit = openFilesLimit();
-  if (limit === null) return skipped('This system does not report the limit on open files.');
-  const text = `A process may open ${limit === Number.POSITIVE_INFINITY ? 'any number of' : limit} files.`;
-  if (limit >= OPEN_FILES_LEAST) return good(text);
-  return warning(
-    text,
-    'Each connection uses one. Raise the limit with ulimit -n 65536, or with LimitNOFILE= in the systemd unit.',
-  );
-}
-
 function openFilesLimit(): number | null {
   // Exclude sockets from the report, because it would look up their host names.
   const { report } = process as { report?: NodeJS.ProcessReport & { excludeNetwork?: boolean } };
@@ -174,9 +156,6 @@ function openFilesLimit(): number | null {
 }
 
 // ---------------------------------------------------------------- the directory
-
-/** A store fails when its disk is full and cannot resume until space is freed. */
-const FREE_BYTES_LEAST = 1_000_000_000;
 
 function checkDirectory(dir: string): Found[] {
   if (!existsSync(dir)) {
@@ -199,13 +178,13 @@ function checkDirectory(dir: string): Found[] {
   } finally {
     rmSync(probe, { force: true });
   }
-  const { bavail, bsize, blocks } = statfsSync(dir);
-  const free = bavail * bsize;
-  const text = `The disk has ${bytesText(free)} free of ${bytesText(blocks * bsize)}.`;
-  found.push(
-    free >= FREE_BYTES_LEAST ? good(text) : bad(text, 'Free some space. A store on a full disk rejects writes.'),
-  );
   return found;
+}
+
+function diskOf(dir: string): NodeFacts['disk'] {
+  if (!existsSync(dir)) return null;
+  const { bavail, bsize, blocks } = statfsSync(dir);
+  return { freeBytes: bavail * bsize, totalBytes: blocks * bsize };
 }
 
 function checkKeys(dir: string): Found[] {
@@ -233,32 +212,13 @@ function checkKeys(dir: string): Found[] {
 
 // ---------------------------------------------------------------- the node
 
-const refusalFinding = ({ code, message, hint }: Failure): Found =>
-  bad(`${message} [${code}]`, hint ?? 'See docs/reference/ERRORS.md for this error code.');
-
-async function checkNode(status: Status | null, url: string): Promise<Found[]> {
-  if (status === null) return [await checkPort(url)];
-  const { name, node, role, listening } = status;
-  const problems = problemsOf(status).map((text) => {
-    const [what = '', ...todo] = text.split(/(?<=\.) (?=[A-Z])/);
-    return bad(what, todo.length === 0 ? 'See: hearsay status' : todo.join(' '));
-  });
-  const where = listening === null ? 'does not listen' : `listens on ${listening.host}, port ${listening.port}`;
-  const found = [
-    good(`${oneLine(name)} (${node.slice(0, 8)}) runs as a ${role} and ${where}. Sync: ${syncText(status)}.`),
-    ...problems,
-  ];
-  const others = status.members.filter(({ isSelf, isCurrent }) => isCurrent && !isSelf);
-  if (others.length > 0 && listening !== null && isLoopbackHost(listening.host)) {
-    const isReachedFromAfar = others.some(({ addresses }) =>
-      addresses.some((each) => !isLoopbackHost(new URL(each).hostname)),
-    );
-    if (isReachedFromAfar) {
-      const text = 'The node listens only on loopback, so members on other machines cannot connect to it.';
-      found.push(warning(text, 'Start it with --lan, or with --host 0.0.0.0.'));
-    }
-  }
-  return found;
+/** Explains why there is no status. */
+async function checkAbsence(refusal: Failure | null, url: string): Promise<Found> {
+  if (refusal === null) return checkPort(url);
+  return bad(
+    `${refusal.message} [${refusal.code}]`,
+    refusal.hint ?? 'See docs/reference/ERRORS.md for this error code.',
+  );
 }
 
 /** No node responds, so check whether one could listen on that port. */
@@ -287,43 +247,12 @@ function checkPort(url: string): Promise<Found> {
   });
 }
 
-const USE_NTP = 'Synchronise all machines with a time server, for example: timedatectl set-ntp true';
-
-/** A problem that may already be over is only a warning. */
-function checkOwnClock(status: Status | null): Found[] {
-  if (status === null) return [];
-  const finding = status.clockTrouble?.kind === 'unset' ? bad : warning;
-  return clockTroubleOf(status).map((text) => finding(text, USE_NTP));
-}
-
-export function checkClocks(status: Status | null): Found[] {
-  if (status === null) return [skipped('No node is running, so wall clocks cannot be compared.')];
-  const skews = status.links.flatMap(({ name, clockSkewMs }) => (clockSkewMs === null ? [] : [{ name, clockSkewMs }]));
-  if (skews.length === 0) return [skipped('No peer is connected, so wall clocks cannot be compared.')];
-  // The `node` check names each peer whose wall clock is far off.
-  const most = Math.max(...skews.map(({ clockSkewMs }) => Math.abs(clockSkewMs)));
-  if (most < SKEW_MS)
-    return [
-      good(
-        `${skews.length === 1 ? 'The wall clock of 1 connected node is' : `The wall clocks of ${skews.length} connected nodes are`} within ${Math.ceil(most)} ms of this node's.`,
-      ),
-    ];
-  const text = `Wall clocks are up to ${offsetText(most)} apart, so the wrong concurrent write may win.`;
-  return [bad(text, USE_NTP)];
-}
-
 /** How long to wait for a connection to one of a member's addresses. */
 const CONNECT_MS = 2_000;
 
-async function checkMembers(status: Status | null): Promise<Found[]> {
+async function checkMembers(status: Status | null, diagnosed: readonly Found[]): Promise<Found[]> {
   if (status === null) return [];
   const others = status.members.filter(({ isSelf, isCurrent }) => isCurrent && !isSelf);
-  const newer = status.counts['ignored: unknown type of message'] ?? 0;
-  const found: Found[] = [];
-  if (newer > 0) {
-    const text = `A peer runs a newer version: it sent ${newer} messages of types that this node does not know.`;
-    found.push(warning(text, 'Upgrade this node. Upgrade a cluster one node at a time.'));
-  }
   const reached = await Promise.all(
     others.map(async ({ name, addresses }) => {
       if (addresses.length === 0)
@@ -338,7 +267,7 @@ async function checkMembers(status: Status | null): Promise<Found[]> {
       );
     }),
   );
-  found.push(...reached);
+  const found = [...diagnosed, ...reached];
   return found.length === 0 ? [skipped('The cluster has no other members.')] : found;
 }
 
@@ -426,17 +355,7 @@ function questionOf(name: string): Buffer {
   return Buffer.concat([header, ...labels, Buffer.from([0, 0, 16, 0, 1])]);
 }
 
-async function checkLan(status: Status | null): Promise<Found[]> {
-  const discovery = status?.peers.discovery ?? null;
-  if (discovery !== null) {
-    const ours = discovery.sightings.filter(({ isOurs }) => isOurs).length;
-    const text = `LAN discovery found ${ours} nodes of this cluster and ${discovery.sightings.length - ours} of other clusters.`;
-    return [
-      discovery.warning === null
-        ? good(text)
-        : warning(oneLine(discovery.warning), 'List the nodes with --join instead.'),
-    ];
-  }
+async function checkLan(): Promise<Found[]> {
   const { nodes, warning: why } = await nearby();
   if (why !== null)
     return [warning(`LAN discovery may miss nodes: ${oneLine(why)}`, 'List the nodes with --join instead.')];

@@ -26,7 +26,9 @@ import type {
 import type {
   Copies,
   ExportedItem,
+  Finding,
   ImportResult,
+  LeafPage,
   ListedKey,
   IssuedToken,
   ListedToken,
@@ -254,6 +256,19 @@ export class Client extends Keys {
     return textOf((await this.#sender.open('GET', '/metrics', { signal })).chunks, METRICS_BYTES_MAX);
   }
 
+  /** Returns the node's problems and suggested fixes. `omitted` counts those beyond the first 50 of a check. */
+  doctor({ signal }: CallOptions = {}): Promise<{ readonly items: readonly Finding[]; readonly omitted: number }> {
+    return this.#ask('GET', '/v1/doctor', { signal });
+  }
+
+  /** Returns one page of the connected leaves, oldest connection first. `search` selects those that contain a text. */
+  leaves({
+    signal,
+    ...query
+  }: ReportPage & CallOptions & { readonly search?: string | undefined } = {}): Promise<LeafPage> {
+    return this.#ask('GET', '/v1/leaves', { query, signal });
+  }
+
   /** Returns all current and former members. */
   async members({ signal }: CallOptions = {}): Promise<readonly Member[]> {
     return (await this.#ask<{ items: readonly Member[] }>('GET', '/v1/members', { signal })).items;
@@ -353,6 +368,12 @@ export class Client extends Keys {
     signal,
   }: CallOptions & { readonly since?: string | undefined } = {}): Promise<AsyncGenerator<Uint8Array, void>> {
     return this.bytes('POST', '/v1/backup', { body: { since }, signal });
+  }
+
+  /** Returns a URL from which a browser can download a full backup without a token. It works once, within a minute. */
+  async backupUrl({ signal }: CallOptions = {}): Promise<string> {
+    const { ticket } = await this.#ask<{ ticket: string }>('POST', '/v1/backup-tickets', { body: {}, signal });
+    return `${this.url.href.replace(/\/$/, '')}/v1/backup-download?ticket=${ticket}`;
   }
 
   /** Streams the data under `prefix` as JSON Lines. The export is complete if its last line is `{"end":…}`. */

@@ -178,6 +178,8 @@ export interface Status {
   readonly refused: Readonly<Partial<Record<string, number>>>;
 }
 
+export type { Finding } from '../http/diagnosis.ts';
+
 /** One item of an export: a register, a counter, a flag or one element of a set. */
 export interface ExportedItem {
   readonly key: string;
@@ -221,6 +223,34 @@ export interface ListedToken {
   readonly expiresMs: number | null;
   readonly createdMs: number;
   readonly isRevoked: boolean;
+}
+
+/** A leaf that is connected to the node. */
+export interface ConnectedLeaf {
+  /** The id of the connection. */
+  readonly link: number;
+  readonly node: string;
+  readonly name: string;
+  readonly state: LinkState;
+  /** The remote address of the connection. */
+  readonly address: string;
+  /** Wall-clock time at which the leaf connected. */
+  readonly sinceMs: number;
+  readonly eventsToSend: number;
+  readonly eventsToReceive: number;
+  /** Null in a cluster without a key. `name` is set for a listed token, and `user` for a user token. */
+  readonly token: {
+    readonly id: string;
+    readonly name: string | null;
+    readonly user: string | null;
+    readonly mode: TokenMode;
+    readonly prefixes: readonly string[];
+  } | null;
+}
+
+export interface LeafPage extends Page<ConnectedLeaf> {
+  /** The number of leaves that match the search, on all pages. */
+  readonly total: number;
 }
 
 export interface MadeToken {

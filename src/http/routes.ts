@@ -8,6 +8,7 @@ import { CLUSTER_ROUTES } from './routes/cluster.ts';
 import { INSPECT_ROUTES } from './routes/inspect.ts';
 import { INVITATION_ROUTES } from './routes/invitations.ts';
 import { KEY_ROUTES } from './routes/keys.ts';
+import { LEAF_ROUTES } from './routes/leaves.ts';
 import { NODE_ROUTES } from './routes/node.ts';
 import { RIGHTS_ROUTE } from './routes/rights.ts';
 import { USER_TOKEN_ROUTES } from './routes/user-tokens.ts';
@@ -31,6 +32,7 @@ export const ROUTES: readonly Route[] = [
   RIGHTS_ROUTE,
   ...USER_TOKEN_ROUTES,
   ...INVITATION_ROUTES,
+  ...LEAF_ROUTES,
   ...NODE_ROUTES,
   ...CARE_ROUTES,
   DOCUMENT_ROUTE,

@@ -459,8 +459,8 @@ export class Node {
 
   // ---------------------------------------------------------------- connections
 
-  /** Takes ownership of an open connection. */
-  connect(connection: Connection, { isDialer, proven, expected, identified }: ConnectOptions): void {
+  /** Takes ownership of an open connection. Returns the id of its link, or nothing if the node is closing. */
+  connect(connection: Connection, { isDialer, proven, expected, identified }: ConnectOptions): LinkId | void {
     if (this.#state !== 'open') return connection.close('Closing', 'this node is shutting down');
     const link = ++this.#linkCount;
     this.#links.set(link, connection);
@@ -487,6 +487,7 @@ export class Node {
       if (this.#links.delete(link)) this.#run(() => this.#replica.disconnect(link, now()));
     };
     this.#run(() => this.#replica.connect(link, now(), isDialer, proven, expected));
+    return link;
   }
 
   // ---------------------------------------------------------------- the loop

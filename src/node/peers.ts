@@ -22,6 +22,7 @@ import type { joinSwarm } from '../transport/hyperswarm.ts';
 import { REDIAL_CAP_MS } from '../transport/redial.ts';
 import { SealListener, type SealSelf, sealAsDialer, sealedDial, unsealed } from '../transport/seal.ts';
 import { dialWebSocket } from '../transport/ws.ts';
+import { Arrivals } from './arrivals.ts';
 import { LATE_DIAL_MS } from './dialler.ts';
 import type { Logger } from './logger.ts';
 import { Mesh, type MeshLink } from './mesh.ts';
@@ -38,6 +39,7 @@ const dialSocket: DialOnce = (url, opened, failed) =>
   dialWebSocket(url, opened, failed, { handshakeTimeoutMs: DIAL_TIMEOUT_MS.wan + LATE_DIAL_MS });
 
 export class Peers implements Network {
+  readonly arrivals = new Arrivals();
   readonly #config: Config;
   readonly #node: Node;
   readonly #logger: Logger;
@@ -124,12 +126,14 @@ export class Peers implements Network {
   /** `link` is the mesh's link if the mesh dialled this connection. */
   #connect(connection: Connection, isDialer: boolean, link: MeshLink | null): void {
     let meshLink = link;
-    this.#node.connect(connection, {
+    const proven = provenOf(connection);
+    const id = this.#node.connect(connection, {
       isDialer,
-      proven: provenOf(connection),
+      proven,
       expected: link?.expected,
       identified: (node) => meshLink?.identified(node),
     });
+    if (id !== undefined) this.arrivals.add(id, connection, proven?.grant ?? null);
     meshLink ??= this.#mesh.accepted(connection);
   }
 

@@ -3,6 +3,8 @@ import { randomBytes } from 'node:crypto';
 import { resolve } from 'node:path';
 import { HearsayError } from '../../crdts/error.ts';
 import { savedName } from '../cluster/identity.ts';
+import { isRevoked } from '../cluster/revocations.ts';
+import { setRunningNode } from '../http/running-node.ts';
 import { backupOf } from '../backup/backup.ts';
 import { decodeSince } from '../backup/format.ts';
 import { sha256 } from '../system/hash.ts';
@@ -66,6 +68,12 @@ export async function open(options: OpenOptions): Promise<Store> {
     network: (parts) => (peers = new Peers(parts)),
     serve: (parts) => {
       if (listen === null) throw new Error('The store was opened without the option listen.');
+      const { engine } = parts.node.subject();
+      setRunningNode(parts.store, {
+        links: () => parts.node.status().links,
+        arrivalOf: (link) => peers?.arrivals.of(link),
+        isRevoked: (_, token) => isRevoked(engine, token),
+      });
       return serve(parts, {
         where: listen,
         config,

@@ -3,6 +3,7 @@ import { setImmediate } from 'node:timers/promises';
 import { HearsayError } from '../../../crdts/error.ts';
 import type { Value } from '../../../crdts/value.ts';
 import type { ApiItem } from '../api-store.ts';
+import { downloadsOf } from '../downloads.ts';
 import { fromJson, type Json, toJson } from '../json.ts';
 import { type Answer, type Call, json, type Route, type ServerEvent } from '../route.ts';
 import { BOOLEAN, COUNT, list, NUMBER, object, oneOf, orNull, type Schema, table, TEXT } from '../schema.ts';
@@ -108,6 +109,25 @@ export const CARE_ROUTES: readonly Route[] = [
     }),
   },
   {
+    method: 'POST',
+    path: '/v1/backup-tickets',
+    summary: 'Create a ticket with which a browser can download one full backup within a minute',
+    needs: 'admin',
+    body: object({}),
+    answer: json(object({ ticket: TEXT, expiresMs: NUMBER })),
+    handle: ({ store, caller }) => ({ json: downloadsOf(store).createTicket(caller) }),
+  },
+  {
+    method: 'GET',
+    path: '/v1/backup-download',
+    summary: 'Download a full backup as a file; this uses up the ticket',
+    needs: 'nobody',
+    query: { ticket: { schema: TEXT, description: 'A ticket from `POST /v1/backup-tickets`.' } },
+    answer: BACKUP,
+    codes: [...BACKUP_CODES, 'Closing', 'Overloaded', 'TokenRefused'],
+    handle: downloadBackup,
+  },
+  {
     method: 'GET',
     path: '/v1/export',
     summary: 'Export the data under a key prefix as JSON Lines, one item per line',
@@ -142,6 +162,15 @@ export const CARE_ROUTES: readonly Route[] = [
     handle: importItems,
   },
 ];
+
+function downloadBackup({ store, query, signal, context }: Call): Answer {
+  const bytes = downloadsOf(store).start(query.text('ticket') ?? '', context.isClosing, () =>
+    held(store.backup({ since: undefined, signal: signal() })),
+  );
+  const time = new Date().toISOString().replace(/[-:]|\.\d+/g, '');
+  const name = `hearsay-${store.status().node.slice(0, 8)}-${time}.backup`;
+  return { bytes, headers: { 'content-disposition': `attachment; filename="${name}"` } };
+}
 
 async function* verified(
   events: AsyncIterable<{ readonly event: string; readonly data: object }>,

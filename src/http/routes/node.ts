@@ -1,8 +1,24 @@
-/** Process routes: health, readiness and metrics. */
+/** Process routes: health, readiness, diagnosis and metrics. */
+import { statfs } from 'node:fs/promises';
 import { HearsayError } from '../../../crdts/error.ts';
+import { openFilesMax } from '../../system/open-files.ts';
 import { METRICS_CONTENT_TYPE } from '../../telemetry/prometheus.ts';
+import { diagnose, type DiagnosedStatus, type NodeFacts } from '../diagnosis.ts';
 import { type Answer, type Call, json, type Route } from '../route.ts';
-import { object, oneOf } from '../schema.ts';
+import { COUNT, list, object, oneOf, orNull, TEXT } from '../schema.ts';
+
+const FINDING = object(
+  {
+    check: TEXT,
+    state: oneOf('good', 'warning', 'bad', 'skipped'),
+    text: TEXT,
+    todo: { ...orNull(TEXT), description: 'The suggested fix.' },
+  },
+  { title: 'Finding' },
+);
+
+/** The most findings per check. Each of thousands of leaves can have a wrong wall clock. */
+const FINDINGS_MAX = 50;
 
 export const NODE_ROUTES: readonly Route[] = [
   {
@@ -24,6 +40,22 @@ export const NODE_ROUTES: readonly Route[] = [
   },
   {
     method: 'GET',
+    path: '/v1/doctor',
+    summary: "List the node's problems and suggested fixes; this sends no packets and reads no stored data",
+    needs: 'read',
+    answer: json(
+      object({
+        items: list(FINDING),
+        omitted: {
+          ...COUNT,
+          description: `The number of findings left out. Each check lists at most ${FINDINGS_MAX}.`,
+        },
+      }),
+    ),
+    handle: doctor,
+  },
+  {
+    method: 'GET',
     path: '/metrics',
     summary: 'Get Prometheus metrics; see docs/reference/METRICS.md',
     needs: 'read',
@@ -32,6 +64,26 @@ export const NODE_ROUTES: readonly Route[] = [
     handle: tellMetrics,
   },
 ];
+
+async function doctor({ store }: Call): Promise<Answer> {
+  const status = store.status() as unknown as DiagnosedStatus & { readonly storage: { readonly dir: string | null } };
+  // `openFilesMax` knows the limit only on Linux.
+  const limit = process.platform === 'linux' ? openFilesMax() : null;
+  const all = diagnose({ status, disk: await diskOf(status.storage.dir), openFilesMax: limit });
+  const counts = new Map<string, number>();
+  const items = all.filter(({ check }) => {
+    const count = (counts.get(check) ?? 0) + 1;
+    counts.set(check, count);
+    return count <= FINDINGS_MAX;
+  });
+  return { json: { items, omitted: all.length - items.length } };
+}
+
+/** Returns null if the store is in memory, or if its directory cannot be examined. */
+async function diskOf(dir: string | null): Promise<NodeFacts['disk']> {
+  const disk = dir === null ? null : await statfs(dir).catch(() => null);
+  return disk && { freeBytes: disk.bavail * disk.bsize, totalBytes: disk.blocks * disk.bsize };
+}
 
 async function tellMetrics({ context: { metrics } }: Call): Promise<Answer> {
   if (metrics === undefined) throw new HearsayError('RouteUnknown', 'Metrics are available only from a running node.');

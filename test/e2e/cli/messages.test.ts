@@ -4,10 +4,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
 import { memberTable } from '../../../bin/commands/cluster.ts';
-import { checkClocks } from '../../../bin/commands/doctor.ts';
 import { problemsOf, statusLines, syncText } from '../../../bin/commands/status.ts';
 import { View } from '../../../bin/commands/top.ts';
 import { Client, type Link, type Status } from '../../../src/client/index.ts';
+import { diagnose } from '../../../src/http/diagnosis.ts';
 import { generateKey } from '../../../src/index.ts';
 import { run, type StartedNode, startNode } from '../../support/cli-process.ts';
 
@@ -120,5 +120,6 @@ test.each([
 ])('a wall-clock skew of %i ms reads as %s', (clockSkewMs, text) => {
   const status = withBob({ clockSkewMs });
   expect(problemsOf(status)).toEqual([`The wall clock of bob is ${text} ahead of this node's.`]);
-  expect(checkClocks(status)[0]?.text).toContain(`up to ${text} apart`);
+  const findings = diagnose({ status, disk: null, openFilesMax: null });
+  expect(findings.find(({ check }) => check === 'clocks')?.text).toContain(`up to ${text} apart`);
 });

@@ -1,0 +1,309 @@
+/**
+ * Finds a node's problems and suggests fixes. `GET /v1/doctor` and `hearsay doctor` both call `diagnose`, so they cannot
+ * disagree. The command calls it itself, because it must also work with a stopped node and with one that lacks the route.
+ *
+ * Everything here is computed from facts that the caller passes in. It uses no disk and no network, and it imports
+ * nothing, so the command can import it without loading the library.
+ */
+
+export interface Finding {
+  /** What was checked, such as `node` or `clocks`. */
+  readonly check: string;
+  /** `bad`: something does not or will not work. `warning`: it works but needs attention. */
+  readonly state: 'good' | 'warning' | 'bad' | 'skipped';
+  readonly text: string;
+  /** The suggested fix, or null if there is nothing to do. */
+  readonly todo: string | null;
+}
+
+export interface NodeFacts {
+  /** Null if no node is running. */
+  readonly status: DiagnosedStatus | null;
+  /** The file system of the data directory. Null if there is none. */
+  readonly disk: { readonly freeBytes: number; readonly totalBytes: number } | null;
+  /** The process's limit of open files. Null if it is unknown. */
+  readonly openFilesMax: number | null;
+}
+
+/** The fields of a node's status that the checks read. */
+export interface DiagnosedStatus {
+  readonly node: string;
+  readonly name: string;
+  readonly role: string;
+  readonly state: string;
+  readonly sync: string | null;
+  readonly failure: { readonly code: string; readonly message: string } | null;
+  readonly wentBack: boolean;
+  readonly isRemoved: boolean;
+  readonly isReturning: boolean;
+  readonly clockTrouble?: { readonly kind: string; readonly offsetMs: number | null } | null;
+  readonly counts: Readonly<Record<string, number>>;
+  readonly listening: { readonly host: string; readonly port: number } | null;
+  readonly members: readonly {
+    readonly node: string;
+    readonly name: string;
+    readonly addresses: readonly string[];
+    readonly isSelf: boolean;
+    readonly isCurrent: boolean;
+    readonly peer: { readonly state: string | null; readonly reason: string | null } | null;
+  }[];
+  readonly links: readonly {
+    readonly node: string | null;
+    readonly name: string | null;
+    readonly role: string | null;
+    readonly state: string;
+    readonly eventsToSend: number;
+    readonly eventsToReceive: number;
+    readonly clockSkewMs: number | null;
+  }[];
+  readonly peers: {
+    readonly targets: readonly { readonly addresses: readonly string[]; readonly refusal?: string | null }[];
+    readonly discovery: {
+      readonly warning: string | null;
+      readonly sightings: readonly { readonly isOurs: boolean }[];
+    } | null;
+  };
+}
+
+/** Prepares text from another node, such as its name, for display. A terminal must escape control characters. */
+type Quote = (text: string) => string;
+const asIs: Quote = (text) => text;
+
+type Found = Omit<Finding, 'check'>;
+
+const good = (text: string): Found => ({ state: 'good', text, todo: null });
+const bad = (text: string, todo: string): Found => ({ state: 'bad', text, todo });
+const warning = (text: string, todo: string): Found => ({ state: 'warning', text, todo });
+const skipped = (text: string): Found => ({ state: 'skipped', text, todo: null });
+
+/** Returns the findings of the checks `open files`, `directory`, `node`, `clocks`, `members` and `LAN`, in that order. */
+export function diagnose({ status, disk, openFilesMax }: NodeFacts, quote: Quote = asIs): Finding[] {
+  const checks = {
+    'open files': [checkOpenFiles(openFilesMax)],
+    directory: disk === null ? [] : [checkDisk(disk)],
+    node: status === null ? [] : checkNode(status, quote),
+    clocks: [...checkOwnClock(status), checkClocks(status)],
+    members: status === null ? [] : checkMemberVersions(status),
+    LAN: status === null ? [] : checkDiscovery(status, quote),
+  };
+  return Object.entries(checks).flatMap(([check, all]) => all.map((found) => ({ check, ...found })));
+}
+
+// ---------------------------------------------------------------- the machine
+
+/** Each connection uses a file descriptor. A node may have 10,000 connections, and the store needs a few dozen more. */
+const OPEN_FILES_LEAST = 4_096;
+
+function checkOpenFiles(limit: number | null): Found {
+  if (limit === null) return skipped('This system does not report the limit on open files.');
+  const text = `A process may open ${limit === Number.POSITIVE_INFINITY ? 'any number of' : limit} files.`;
+  if (limit >= OPEN_FILES_LEAST) return good(text);
+  return warning(
+    text,
+    'Each connection uses one. Raise the limit with ulimit -n 65536, or with LimitNOFILE= in the systemd unit.',
+  );
+}
+
+/** A store fails when its disk is full and cannot resume until space is freed. */
+const FREE_BYTES_LEAST = 1_000_000_000;
+
+function checkDisk({ freeBytes, totalBytes }: NonNullable<NodeFacts['disk']>): Found {
+  const text = `The disk has ${bytesText(freeBytes)} free of ${bytesText(totalBytes)}.`;
+  if (freeBytes >= FREE_BYTES_LEAST) return good(text);
+  return bad(text, 'Free some space. A store on a full disk rejects writes.');
+}
+
+// ---------------------------------------------------------------- the node
+
+function checkNode(status: DiagnosedStatus, quote: Quote): Found[] {
+  const { name, node, role, listening } = status;
+  const problems = problemsOf(status, quote).map((text) => {
+    const [what = '', ...todo] = text.split(/(?<=\.) (?=[A-Z])/);
+    return bad(what, todo.length === 0 ? 'See: hearsay status' : todo.join(' '));
+  });
+  const where = listening === null ? 'does not listen' : `listens on ${listening.host}, port ${listening.port}`;
+  const found = [
+    good(`${quote(name)} (${node.slice(0, 8)}) runs as a ${role} and ${where}. Sync: ${syncText(status, quote)}.`),
+    ...problems,
+  ];
+  const isOutside = (address: string): boolean => URL.canParse(address) && !isLoopback(new URL(address).hostname);
+  const isHidden = listening !== null && isLoopback(listening.host);
+  if (isHidden && othersOf(status).some(({ addresses }) => addresses.some(isOutside))) {
+    const text = 'The node listens only on loopback, so members on other machines cannot connect to it.';
+    found.push(warning(text, 'Start it with --lan, or with --host 0.0.0.0.'));
+  }
+  return found;
+}
+
+const isLoopback = (host: string): boolean => /^(localhost$|::1$|\[::1\]$|127\.)/.test(host);
+
+/** Returns the other current members, least healthy first. */
+function othersOf({ members }: DiagnosedStatus): DiagnosedStatus['members'] {
+  const states = ['down', 'suspect', null, 'alive'];
+  const rankOf = ({ peer }: (typeof members)[number]): number => states.indexOf(peer?.state ?? null);
+  return members
+    .filter(({ isSelf, isCurrent }) => isCurrent && !isSelf)
+    .toSorted((a, b) => rankOf(a) - rankOf(b) || a.name.localeCompare(b.name));
+}
+
+/** The number of members that the sync text names. */
+const REASONS_MAX = 3;
+
+/**
+ * Describes the sync state. The JSON value is also 'catching up' when the node lacks nothing and only waits for another
+ * member, such as one that has died and is not yet marked down. In that case the text names the member instead.
+ */
+export function syncText(status: DiagnosedStatus, quote: Quote = asIs): string {
+  const { sync, role, links } = status;
+  if (sync === 'cut off') return 'cut off: no member is connected';
+  if (sync !== 'catching up') return sync ?? 'unknown';
+  const connected = links.filter((link) => link.role === 'member' && ['equal', 'syncing'].includes(link.state));
+  if (connected.some(({ state, eventsToReceive }) => state !== 'equal' && eventsToReceive !== 0)) return sync;
+  const reasons = othersOf(status).flatMap(({ node, name, peer }) => {
+    const link = connected.find((each) => each.node === node);
+    if (link !== undefined) return (link.eventsToSend ?? 0) > 0 ? [`${quote(name)} is behind`] : [];
+    // A leaf needs only one link, and no node waits for a member that is down.
+    return role === 'leaf' || peer?.state === 'down' ? [] : [`${quote(name)} is not connected`];
+  });
+  if (reasons.length === 0) return sync;
+  const more = reasons.length > REASONS_MAX ? `, and ${reasons.length - REASONS_MAX} more` : '';
+  return `up to date with connected members; ${reasons.slice(0, REASONS_MAX).join(', ')}${more}`;
+}
+
+/** Returns the problems that need action. The first sentence of each is the problem, and the rest is the fix. */
+export function problemsOf(status: DiagnosedStatus, quote: Quote = asIs): string[] {
+  const { state, failure, wentBack, isRemoved, isReturning, members, peers, links } = status;
+  const found: string[] = [];
+  if (failure !== null) found.push(`The node has failed [${failure.code}]: ${sentence(quote(failure.message))}`);
+  else if (state !== 'open' && state !== 'read-only') found.push(`The node is ${state}.`);
+  if (isRemoved) {
+    found.push(
+      'The node was removed from its cluster and does not sync. To rejoin under a new id: hearsay start --rejoin',
+    );
+  } else if (isReturning) {
+    found.push(
+      'The node was offline and sends nothing until it has caught up with a member. If no other member is left: hearsay start --alone',
+    );
+  }
+  if (wentBack) {
+    found.push(
+      "Peers had events under this node's id that it lacked: its data was rolled back, or a copy of its directory ran elsewhere.",
+    );
+  }
+  for (const { node, name, peer, isCurrent } of members) {
+    // A removed node receives no heartbeats, so it cannot tell which members are down.
+    if (isRemoved || !isCurrent || peer?.state !== 'down') continue;
+    const why = peer.reason === null ? '' : ` (${quote(peer.reason)})`;
+    found.push(`${quote(name)} is down${why}. If it is permanently gone: hearsay members remove ${node.slice(0, 8)}`);
+  }
+  for (const { name, clockSkewMs } of links) {
+    if (clockSkewMs === null || Math.abs(clockSkewMs) < SKEW_MS) continue;
+    const way = clockSkewMs > 0 ? 'ahead of' : 'behind';
+    found.push(
+      `The wall clock of ${quote(name ?? 'a peer')} is ${offsetText(Math.abs(clockSkewMs))} ${way} this node's.`,
+    );
+  }
+  for (const { addresses, refusal } of isRemoved ? [] : peers.targets) {
+    if (typeof refusal !== 'string') continue;
+    const where = quote(addresses[0] ?? 'a node without an address');
+    found.push(
+      `The link with ${where} was refused: ${sentence(quote(refusal))} Fix the cause, or remove the address from --join.`,
+    );
+  }
+  if (peers.discovery !== null && peers.discovery.warning !== null) found.push(quote(peers.discovery.warning));
+  return found;
+}
+
+/** Returns one line if the node has noticed a problem with wall clocks, and none otherwise. */
+export function clockTroubleOf({ clockTrouble }: DiagnosedStatus): string[] {
+  const offset = offsetText(clockTrouble?.offsetMs ?? 0);
+  switch (clockTrouble?.kind) {
+    case 'unset':
+      return [
+        "This node's wall clock is not set: writes with a time to live are rejected, and its other writes lose conflicts.",
+      ];
+    case 'set back':
+      return [
+        `This node's wall clock was set back by ${offset}: values written before that may win conflicts and expire late.`,
+      ];
+    case 'future writes':
+      return [
+        `This node received writes dated ${offset} ahead of its wall clock: they win conflicts until they are overwritten.`,
+      ];
+    default:
+      return [];
+  }
+}
+
+function checkMemberVersions({ counts }: DiagnosedStatus): Found[] {
+  const newer = counts['ignored: unknown type of message'] ?? 0;
+  if (newer === 0) return [];
+  const text = `A peer runs a newer version: it sent ${newer} messages of types that this node does not know.`;
+  return [warning(text, 'Upgrade this node. Upgrade a cluster one node at a time.')];
+}
+
+function checkDiscovery({ peers: { discovery } }: DiagnosedStatus, quote: Quote): Found[] {
+  if (discovery === null) return [];
+  if (discovery.warning !== null) return [warning(quote(discovery.warning), 'List the nodes with --join instead.')];
+  const ours = discovery.sightings.filter(({ isOurs }) => isOurs).length;
+  const others = discovery.sightings.length - ours;
+  return [good(`LAN discovery found ${ours} nodes of this cluster and ${others} of other clusters.`)];
+}
+
+// ---------------------------------------------------------------- wall clocks
+
+/** A larger wall-clock skew lets the wrong concurrent write win and makes values expire at the wrong time. */
+const SKEW_MS = 1_000;
+
+const USE_NTP = 'Synchronise all machines with a time server, for example: timedatectl set-ntp true';
+
+/** A problem that may already be over is only a warning. */
+function checkOwnClock(status: DiagnosedStatus | null): Found[] {
+  if (status === null) return [];
+  const finding = status.clockTrouble?.kind === 'unset' ? bad : warning;
+  return clockTroubleOf(status).map((text) => finding(text, USE_NTP));
+}
+
+function checkClocks(status: DiagnosedStatus | null): Found {
+  if (status === null) return skipped('No node is running, so wall clocks cannot be compared.');
+  const skews = status.links.flatMap(({ clockSkewMs }) => (clockSkewMs === null ? [] : [Math.abs(clockSkewMs)]));
+  if (skews.length === 0) return skipped('No peer is connected, so wall clocks cannot be compared.');
+  // The `node` check names each peer whose wall clock is far off.
+  const most = Math.max(...skews);
+  if (most >= SKEW_MS) {
+    return bad(`Wall clocks are up to ${offsetText(most)} apart, so the wrong concurrent write may win.`, USE_NTP);
+  }
+  const subject =
+    skews.length === 1
+      ? 'The wall clock of 1 connected node is'
+      : `The wall clocks of ${skews.length} connected nodes are`;
+  return good(`${subject} within ${Math.ceil(most)} ms of this node's.`);
+}
+
+// ---------------------------------------------------------------- text
+
+const UNITS = ['B', 'kB', 'MB', 'GB', 'TB', 'PB'];
+
+/** `1.2 MB`. */
+function bytesText(bytes: number): string {
+  let unit = 0;
+  let number = bytes;
+  for (; number >= 1_000 && unit < UNITS.length - 1; unit++) number /= 1_000;
+  return `${number < 10 && unit > 0 ? number.toFixed(1) : Math.round(number)} ${UNITS[unit]}`;
+}
+
+const OFFSET_UNITS = [
+  ['years', 365.25 * 86_400_000],
+  ['days', 86_400_000],
+  ['hours', 3_600_000],
+  ['minutes', 60_000],
+] as const;
+
+/** Formats the difference between two wall clocks: `3.5 s`, `12.0 minutes`, `57.0 years`. */
+function offsetText(ms: number): string {
+  const [unit, unitMs] = OFFSET_UNITS.find(([, each]) => ms >= 2 * each) ?? ['s', 1_000];
+  return `${(ms / unitMs).toFixed(1)} ${unit}`;
+}
+
+/** Ends text from another source with a full stop, so that a sentence can follow it. */
+const sentence = (text: string): string => (/[.?!]$/.test(text) ? text : `${text}.`);

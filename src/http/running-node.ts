@@ -1,0 +1,30 @@
+/**
+ * What routes can learn about the node behind a store, beyond its status. These are not methods of the store, because a
+ * web page loads the store's class and has no use for them.
+ */
+import type { TokenCheck } from '../auth/issuer.ts';
+import type { Grant } from '../cluster/grants.ts';
+import type { LinkId, LinkStatus } from '../protocol/terms.ts';
+import type { ApiStore } from './api-store.ts';
+
+export interface RunningNode {
+  /** The open links, oldest first. */
+  readonly links: () => readonly LinkStatus[];
+  readonly arrivalOf: (link: LinkId) => Arrival | undefined;
+  readonly isRevoked: TokenCheck['isRevoked'];
+}
+
+export interface Arrival {
+  /** Wall-clock time at which the connection was opened. */
+  readonly sinceMs: number;
+  readonly address: string;
+  /** Null for a member, and in a cluster without a key. */
+  readonly grant: Grant | null;
+}
+
+const nodes = new WeakMap<ApiStore, RunningNode>();
+
+export const setRunningNode = (store: ApiStore, node: RunningNode): void => void nodes.set(store, node);
+
+/** Returns undefined if the store does not listen, such as a read-only view of a directory. */
+export const runningNodeOf = (store: ApiStore): RunningNode | undefined => nodes.get(store);
