@@ -46,15 +46,30 @@ export function parseValue(text: string, isText: boolean): Json {
 
 /** Warns if the string looks like JSON. Usually a quote is missing or the shell removed it. */
 function asText(source: string, { message }: SyntaxError): string {
-  if (isLikeJson(source.trim())) {
-    note(`Treating the value as a string because it is not valid JSON: ${message.replace(/\s+/g, ' ')}`);
-    if (!source.includes('"'))
+  const text = source.trim();
+  const bare = withoutComments(text);
+  if (isLikeJson(bare)) {
+    const why = bare === text ? message.replace(/\s+/g, ' ') : 'it begins with a comment, and JSON has no comments.';
+    note(`Treating the value as a string because it is not valid JSON: ${why}`);
+    if (bare === text && !source.includes('"') && !/['“”\n]/.test(source))
       note('Did the shell remove the quotes? In PowerShell before 7.3, write each quote as \\".');
   }
   return source;
 }
 
+/** Removes the comments at the start of trimmed text, in the styles of JavaScript and of shells. */
+function withoutComments(text: string): string {
+  for (let rest = text; ; ) {
+    const closer = rest.startsWith('/*') ? '*/' : /^(\/\/|#)/.test(rest) ? '\n' : undefined;
+    const end = closer === undefined ? -1 : rest.indexOf(closer, 1);
+    if (closer === undefined || end < 0) return rest;
+    rest = rest.slice(end + closer.length).trimStart();
+  }
+}
+
+/** The first test also matches JSON that is truncated or followed by a comment. */
 const isLikeJson = (text: string): boolean =>
+  /^(\{\s*["“]|\[\s*["“{[])/.test(text) ||
   (text.startsWith('{') && text.endsWith('}') && text.includes(':')) ||
   (text.startsWith('[') && text.endsWith(']') && /["{,]/.test(text));
 

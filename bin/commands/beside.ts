@@ -43,7 +43,7 @@ export async function refuseMixing(key: string, type: string, options: PlaceOpti
   for (const { way, expected } of waysTo(options.field ?? [], type)) {
     // A field that is named like an item may be one, or an ordinary field.
     const isField = way.length < (options.field?.length ?? 0);
-    if (expected !== (isField ? 'map' : 'list')) continue;
+    if (expected !== 'map' && (isField || expected !== 'list')) continue;
     const other = expected === 'map' ? 'list' : 'map';
     const types = await typesAt(key, way, options).catch((): string[] => []);
     if (!types.includes(other) || types.includes(expected)) continue;

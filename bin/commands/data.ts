@@ -4,7 +4,7 @@ import { parseValue } from '../arguments.ts';
 import { jsonText } from '../controls.ts';
 import { apart, documentText, summary } from '../documents.ts';
 import { EXIT, Failure, usageFailure } from '../failure.ts';
-import { bytesText } from '../format.ts';
+import { bytesText, secondsText } from '../format.ts';
 import { keyLine } from '../keys.ts';
 import { isTerminal, type Json, note, oneLine, print, printJson, table, valueCell, valueText } from '../output.ts';
 import { SessionFile } from '../session-file.ts';
@@ -46,6 +46,7 @@ interface Thing {
   readonly kinds?: readonly string[];
   readonly value: Json;
   readonly conflicts?: readonly Json[];
+  readonly ttlMs?: number;
 }
 
 /** One type of a key, or of a map field, in a listing. */
@@ -103,8 +104,9 @@ export async function get(key: string, options: GetOptions): Promise<void> {
   if (options.has !== undefined) {
     const element = JSON.stringify(parseValue(options.has, options.string === true));
     const query = { ...placeQuery(options, 'set'), element };
-    const answer = await ask<{ value: boolean }>(options, 'GET', key, query);
+    const answer = await ask<{ value: boolean; ttlMs?: number }>(options, 'GET', key, query);
     await (options.json ? printJson(answer) : print(String(answer.value)));
+    if (!options.json) tellTtl('element', answer.ttlMs);
     if (!answer.value) process.exitCode = EXIT.failed;
     return;
   }
@@ -134,7 +136,13 @@ export async function get(key: string, options: GetOptions): Promise<void> {
         await print(label('document') + valueText(documentText(document)));
     if (conflicts !== undefined)
       note(`This value won among ${conflicts.length} concurrent values. Use --json to see them all.`);
+    tellTtl(values.length > 1 ? type : 'value', thing.ttlMs);
   }
+}
+
+/** Prints to standard error, so that standard output has only the value. */
+function tellTtl(what: string, ttlMs: number | undefined): void {
+  if (ttlMs !== undefined) note(`The ${what} expires in ${secondsText(Math.max(0.1, ttlMs / 1_000))}.`);
 }
 
 const isTooLarge = (error: unknown): boolean => error instanceof ClientError && error.code === 'AnswerTooLarge';

@@ -4,8 +4,18 @@
  * rest are counted.
  */
 import { stripVTControlCharacters } from 'node:util';
-import type { Link, Member, Status, Target } from '../../src/client/index.ts';
-import { equalText, lagText, membershipText, namesOf, offsetText, sentence, trafficText } from '../format.ts';
+import type { Link, Member, Status, Target, Usage } from '../../src/client/index.ts';
+import {
+  bytesText,
+  equalText,
+  lagText,
+  membershipText,
+  namesOf,
+  offsetText,
+  secondsText,
+  sentence,
+  trafficText,
+} from '../format.ts';
 import { isTerminal, oneLine, paint, print, printJson, table } from '../output.ts';
 import { sourceOf, type NodeOptions } from '../source.ts';
 
@@ -17,7 +27,9 @@ const ROWS_MIN = 3;
 
 export async function status({ json, ...options }: NodeOptions): Promise<void> {
   await using source = await sourceOf(options);
-  const answer = await source.client.status();
+  // An older node has no such route, and a failed node cannot count. Its status matters all the more.
+  const [state, usage] = await Promise.all([source.client.status(), source.client.usage().catch(() => undefined)]);
+  const answer = { ...state, ...(usage && { usage }) };
   if (json) await printJson(answer);
   else {
     const { rows, columns } = process.stdout;
@@ -25,8 +37,10 @@ export async function status({ json, ...options }: NodeOptions): Promise<void> {
   }
 }
 
+type StatusWithUsage = Status & { readonly usage?: Usage };
+
 /** `rows` is the screen height, including one row for the shell's prompt. 0 means unlimited. */
-export function statusLines(status: Status, rows = 0, columns = 80): string[] {
+export function statusLines(status: StatusWithUsage, rows = 0, columns = 80): string[] {
   const { links, members, peers } = status;
   const problems = [...problemsOf(status), ...clockTroubleOf(status)];
   const top = [...problems.map((text) => paint(`! ${text}`, 'red')), ...facts(factsOf(status))];
@@ -76,13 +90,14 @@ export const othersOf = (members: readonly Member[]): Member[] =>
 
 const rankOf = ({ peer }: Member): number => STATE_RANKS.indexOf(peer?.state ?? null);
 
-function factsOf(status: Status): (readonly [string, string])[] {
+function factsOf(status: StatusWithUsage): (readonly [string, string])[] {
   const { storage, links, members } = status;
   const self = members.find(({ isSelf }) => isSelf);
   return [
     ['node', `${oneLine(status.name)} (${status.node}), ${status.role}${selfText(self)}`],
     ['cluster', status.cluster ?? 'none yet: it joins the cluster of the first node it connects to'],
     ['data', `${storage.kind}${storage.dir === null ? '' : ` in ${oneLine(storage.dir)}`}`],
+    ...sizeFacts(status.usage),
     ['contents', `${status.fingerprint} (fingerprint: the same on nodes that are in sync)`],
     ...(status.sync === null ? [] : [['sync', syncText(status) + readinessText(status)] as const]),
     // A data directory has no information about connections or the node's key.
@@ -93,6 +108,19 @@ function factsOf(status: Status): (readonly [string, string])[] {
       ? []
       : [['deletes', `tombstones are kept until they reach ${blockers(status)}`] as const]),
   ];
+}
+
+/** An older count is shown with its age. */
+const FRESH_MS = 5_000;
+
+function sizeFacts(usage: Usage | undefined): (readonly [string, string])[] {
+  if (usage === undefined || usage.keys === null) return [];
+  const { keys, countedMs, diskBytes } = usage;
+  const count = `${keys.toLocaleString('en-US')} ${keys === 1 ? 'key' : 'keys'}`;
+  const ageMs = Date.now() - (countedMs ?? 0);
+  const age = ageMs < FRESH_MS ? '' : ` (counted ${secondsText(ageMs / 1_000)} ago)`;
+  const text = countedMs === null ? `at least ${count} (not all counted yet)` : count + age;
+  return [['size', diskBytes === null ? text : `${text}, ${bytesText(diskBytes)} on disk`]];
 }
 
 const readinessText = ({ isReady }: Status): string =>

@@ -1,8 +1,9 @@
 /** The commands that write values to a running node. Except for `incr`, they print results only with `--json`. */
 import { fstatSync } from 'node:fs';
 import { parseValue } from '../arguments.ts';
+import { usageFailure } from '../failure.ts';
 import { keysFromInput } from '../keys.ts';
-import { type Json, print, printJson, valueText } from '../output.ts';
+import { type Json, note, print, printJson, valueText } from '../output.ts';
 import { typesAt } from '../types-at.ts';
 import { tellOfWildcards } from '../wildcards.ts';
 import { besides, refuseMixing } from './beside.ts';
@@ -11,6 +12,7 @@ import { ask, type PlaceOptions, placeQuery } from './data.ts';
 export interface WriteOptions extends PlaceOptions {
   readonly ttl?: number;
   readonly string?: boolean;
+  readonly merge?: boolean;
 }
 
 interface Written {
@@ -23,10 +25,31 @@ const AT_A_TIME = 128;
 
 export async function set(key: string, text: string, options: WriteOptions): Promise<void> {
   const value = parseValue(text, options.string === true);
-  await refuseMixing(key, 'register', options);
-  const tellOthers = besides(key, 'register', options, value);
-  await tell(options, await ask(options, 'PUT', key, placeQuery(options, 'register'), { value, ttlMs: options.ttl }));
+  const { type = 'register', merge } = options;
+  if (merge && type !== 'map') throw usageFailure('--merge needs --type map.');
+  if (type === 'map' && kindOf(value) !== 'a JSON object')
+    throw usageFailure(`A map needs a JSON object, but the value is ${kindOf(value)}.`, `Example: '{"name":"Ann"}'`);
+  await refuseMixing(key, type, options);
+  const tellOthers = besides(key, type, options, value);
+  const query = { ...placeQuery(options, type), merge: merge ? 'true' : undefined };
+  await tell(options, await ask(options, 'PUT', key, query, { value, ttlMs: options.ttl }));
+  // The user did not see piped input, and cannot tell how it was read.
+  if (text === '-' && !options.json && !options.string) note(`Stored ${type === 'map' ? 'a map' : kindOf(value)}.`);
   await tellOthers();
+}
+
+const TAGGED: Readonly<Record<string, string>> = {
+  $bigint: 'a bigint',
+  $bytes: 'bytes',
+  $date: 'a date',
+  $number: 'a number',
+};
+
+function kindOf(value: Json): string {
+  if (value === null) return 'null';
+  if (typeof value !== 'object') return `a ${typeof value}`;
+  if (Array.isArray(value)) return 'a JSON array';
+  return Object.entries(TAGGED).find(([tag]) => tag in value)?.[1] ?? 'a JSON object';
 }
 
 export async function incr(key: string, amount: number, options: PlaceOptions): Promise<void> {

@@ -84,16 +84,18 @@ export function defineData(program: Command): void {
     )
     .action(async (key: string, options: GetOptions) => (await import('../commands/data.ts')).get(key, options));
 
-  withW(placeCommand(program, 'set', 'Set a register.'))
+  withW(placeCommand(program, 'set', 'Set a register, or write a whole map from a JSON object.', ['register', 'map']))
     .argument('<value>', 'a JSON value or a string; - reads standard input')
     .option('--ttl <duration>', 'expire the value after this time: 500ms, 30s, 10m, 2h or 7d', parseDuration)
     .option('--string', 'treat the value as a string, even if it is valid JSON')
+    .option('--merge', 'with --type map: keep the fields that the object does not name; default: delete them')
     .addHelpText(
       'after',
       `${VALUES}\n${examples(
         'hearsay set greeting hello',
         `hearsay set config '{"theme":"dark"}'`,
         'hearsay set user:1 Ann --field name',
+        `hearsay set user:1 '{"name":"Ann","age":30}' --type map`,
         'hearsay set session:9 open --ttl 30m',
         'hearsay set report - < report.json',
         'hearsay set order paid --w quorum --timeout 2s',

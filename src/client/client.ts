@@ -38,6 +38,7 @@ import type {
   Rights,
   Status,
   TokenMode,
+  Usage,
 } from './shapes.ts';
 import { eventsOf, type ServerEvent } from './events.ts';
 import {
@@ -249,6 +250,11 @@ export class Client extends Keys {
 
   status({ signal }: CallOptions = {}): Promise<Status> {
     return this.#ask('GET', '/v1/status', { signal });
+  }
+
+  /** Returns the number of keys and the size on disk. */
+  usage({ signal }: CallOptions = {}): Promise<Usage> {
+    return this.#ask('GET', '/v1/usage', { signal });
   }
 
   /** Returns the metrics in Prometheus text format. Throws `DependencyMissing` if the node lacks prom-client. */

@@ -270,3 +270,13 @@ export interface IssuedToken {
   readonly user: string;
   readonly expiresMs: number;
 }
+
+/** How much a node stores. All fields are null for a token that may read only some prefixes. */
+export interface Usage {
+  /** The number of keys. A lower bound while `countedMs` is null. */
+  readonly keys: number | null;
+  /** When the keys were counted. A large store is not counted again for every request. */
+  readonly countedMs: number | null;
+  /** The size of the data directory. Null for a store in memory. */
+  readonly diskBytes: number | null;
+}

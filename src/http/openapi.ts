@@ -15,7 +15,8 @@ const VERSION = '1.1';
 const PATH_PARAMETERS: Parameters = {
   key: {
     schema: { ...TEXT, minLength: 1 },
-    description: 'A key. A leading ~ is dropped, so `~.` is the key `.` and `~` is the empty key.',
+    description:
+      'A key, which may contain slashes. A leading ~ is dropped, so `~.` is the key `.` and `~` is the empty key.',
   },
   node: { schema: TEXT, description: 'A node id: 32 hexadecimal digits.' },
   id: { schema: TEXT, description: 'A token id: 16 hexadecimal digits, or 24 for a user token.' },
@@ -98,7 +99,8 @@ export function documentOf(routes: readonly Route[]): object {
 }
 
 function operationOf(route: Route, components: Components): Node {
-  const { method, path, summary, needs, query = {}, headers = {}, body, answer } = route;
+  const { method, path, summary, needs, query = {}, headers = {}, body, answer, rawMedia = [] } = route;
+  const raw = Object.fromEntries(rawMedia.map((media) => [media, { schema: {} }]));
   const part = /\{(\w+)\}/.exec(path)?.[1];
   const inPath = part === undefined ? {} : { [part]: PATH_PARAMETERS[part] ?? { schema: TEXT, description: part } };
   const parameters = [
@@ -117,9 +119,9 @@ function operationOf(route: Route, components: Components): Node {
         }),
     ...(parameters.length > 0 && { parameters }),
     ...(body && {
-      requestBody: { required: true, content: { 'application/json': { schema: components.request(body) } } },
+      requestBody: { required: true, content: { 'application/json': { schema: components.request(body) }, ...raw } },
     }),
-    responses: { 200: successOf(answer, components), ...problemsOf(codesOf(route), components) },
+    responses: { 200: successOf(answer, body ? {} : raw, components), ...problemsOf(codesOf(route), components) },
   };
 }
 
@@ -141,13 +143,13 @@ function parametersOf(place: 'path' | 'query' | 'header', parameters: Parameters
   }));
 }
 
-function successOf(answer: AnswerShape, components: Components): Node {
+function successOf(answer: AnswerShape, raw: Node, components: Components): Node {
   switch (answer.type) {
     case 'json':
       return {
         description: 'OK',
         ...(answer.headers && { headers: headersOf(answer.headers, components) }),
-        content: { 'application/json': { schema: components.answer(answer.schema) } },
+        content: { 'application/json': { schema: components.answer(answer.schema) }, ...raw },
       };
     case 'events': {
       const names = Object.keys(answer.events);

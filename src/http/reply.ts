@@ -50,9 +50,10 @@ export function responseOf({ status, headers, answer }: Reply): Response {
   return new Response(bodyOf(answer), { status, headers });
 }
 
-function bodyOf(answer: Answer): ReadableStream<Uint8Array> | string {
+function bodyOf(answer: Answer): ReadableStream<Uint8Array> | Uint8Array<ArrayBuffer> | string {
   if ('json' in answer) return jsonText(answer.json);
   if ('text' in answer) return answer.text;
+  if ('raw' in answer) return new Uint8Array(answer.raw);
   if ('shared' in answer) return Buffer.from(answer.shared).toString();
   return streamOf('bytes' in answer ? answer.bytes : framesOf(answer.events));
 }

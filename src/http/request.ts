@@ -7,7 +7,7 @@
  */
 import type { IncomingMessage } from 'node:http';
 import { HearsayError, overLimit } from '../../crdts/error.ts';
-import { checkNumbers } from './json.ts';
+import { checkNumbers, toJson } from './json.ts';
 import { mismatchOf, type Schema } from './schema.ts';
 
 /** The body size limit. It fits the largest value (1 MiB) even if each byte is escaped as 6 characters. */
@@ -153,6 +153,28 @@ export function checkBody(body: Readonly<Record<string, unknown>>, schema: Schem
 /** The memory limit for all bodies being received. */
 const BODIES_BYTES_MAX = 64 * 2 ** 20;
 
+const MEDIA = /^(application\/json|text\/plain|application\/octet-stream)\s*(;\s*charset\s*=\s*"?utf-8"?\s*)?$/i;
+
+/**
+ * Only PUT takes a raw body. A page of another site can POST text/plain without asking, but a form cannot send PUT, and
+ * a script needs a preflight for it.
+ */
+function hasRawBody({ method, url = '' }: IncomingMessage): boolean {
+  if (method !== 'PUT' || !url.includes('?')) return false;
+  const [raw] = parseTarget(url).query.get('raw') ?? [];
+  return raw === '' || raw === 'true';
+}
+
+/** Keeps a byte order mark, so that the text reads back with the same bytes. */
+function plainTextOf(bytes: Uint8Array): string {
+  try {
+    return new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(bytes);
+  } catch (error) {
+    const text = 'The body is not UTF-8. To store bytes, send it as application/octet-stream.';
+    throw new HearsayError('InvalidValue', text, {}, error);
+  }
+}
+
 /** Reads request bodies under a shared memory limit. */
 export class BodyReader {
   #bytes = 0;
@@ -166,6 +188,9 @@ export class BodyReader {
    * Reads a body that is a JSON object. Throws `BodyNotJson` (wrong content type), `InvalidJson`, `InvalidValue` (a
    * number that a double cannot hold), `InvalidRequest` (not an object), `BodyTooLarge`, or `Overloaded` (shared limit
    * reached). `proceed` sends 100 Continue to a client that expects it.
+   *
+   * If the query has `raw`, the body is the value itself, and the result is `{ value }`. The pipeline has already refused
+   * that parameter for routes that do not declare it.
    */
   async read(
     request: IncomingMessage,
@@ -173,13 +198,22 @@ export class BodyReader {
     bytesMax = BODY_BYTES_MAX,
   ): Promise<Readonly<Record<string, unknown>>> {
     const type = request.headers['content-type'] ?? '';
-    if (!/^application\/json\s*(;\s*charset\s*=\s*"?utf-8"?\s*)?$/i.test(type)) {
-      throw new HearsayError('BodyNotJson', 'Send the body with the header "content-type: application/json".');
+    const media = MEDIA.exec(type)?.[1]?.toLowerCase();
+    const isRaw = hasRawBody(request);
+    if (isRaw ? media === undefined : media !== 'application/json') {
+      const others = isRaw ? ', text/plain (UTF-8) or application/octet-stream' : '';
+      throw new HearsayError('BodyNotJson', `Send the body with the header "content-type: application/json"${others}.`);
     }
     const bytes = await this.#bytesOf(request, proceed, bytesMax);
+    if (media === 'text/plain') return { value: plainTextOf(bytes) };
+    if (media === 'application/octet-stream') return { value: toJson(bytes) };
     if (bytes.length > PLAIN_BYTES_MAX && mayHaveElements(bytes, ELEMENTS_MAX)) throw tooManyElements();
     const text = textOf(bytes);
     const json = parseBody(text);
+    if (isRaw) {
+      checkNumbers(text);
+      return { value: json };
+    }
     if (typeof json !== 'object' || json === null || Array.isArray(json)) {
       throw invalidRequest('The body must be a JSON object, such as {"value": 1}.');
     }

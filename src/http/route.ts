@@ -25,7 +25,7 @@ export type Needs = (typeof NEEDS)[number];
 
 export interface Route {
   readonly method: 'GET' | 'PUT' | 'POST' | 'DELETE';
-  /** The third segment may be a parameter in braces, such as `{key}`. openapi.ts lists the parameter names. */
+  /** The third segment may be a parameter in braces, such as `{key}`, which takes the rest of the path. openapi.ts lists the names. */
   readonly path: string;
   /** One line for the OpenAPI document. */
   readonly summary: string;
@@ -36,6 +36,8 @@ export interface Route {
   /** The schema of the JSON body. If absent, no body is read. */
   readonly body?: Schema;
   readonly answer: AnswerShape;
+  /** The media types that the body, or else the response, can have besides JSON if the query has `raw`. */
+  readonly rawMedia?: readonly string[];
   /** The route's error codes, in addition to `COMMON_CODES` in openapi.ts. */
   readonly codes?: readonly string[];
   /** An error that it throws becomes a problem+json response. */
@@ -123,6 +125,8 @@ export type Answer =
   | { readonly events: AsyncIterable<ServerEvent> }
   | { readonly bytes: AsyncIterable<Uint8Array>; readonly headers?: Readonly<Record<string, string>> | undefined }
   | { readonly text: string }
+  /** `headers` must include the content type. */
+  | { readonly raw: Uint8Array; readonly headers: Readonly<Record<string, string>> }
   /** A constant body, serialised once and sent to all clients from one buffer. */
   | { readonly shared: Uint8Array };
 

@@ -11,6 +11,7 @@ import { KEY_ROUTES } from './routes/keys.ts';
 import { LEAF_ROUTES } from './routes/leaves.ts';
 import { NODE_ROUTES } from './routes/node.ts';
 import { RIGHTS_ROUTE } from './routes/rights.ts';
+import { USAGE_ROUTES } from './routes/usage.ts';
 import { USER_TOKEN_ROUTES } from './routes/user-tokens.ts';
 
 let document: Uint8Array | undefined;
@@ -30,6 +31,7 @@ export const ROUTES: readonly Route[] = [
   ...INSPECT_ROUTES,
   ...CLUSTER_ROUTES,
   RIGHTS_ROUTE,
+  ...USAGE_ROUTES,
   ...USER_TOKEN_ROUTES,
   ...INVITATION_ROUTES,
   ...LEAF_ROUTES,
@@ -58,32 +60,39 @@ export class MethodNotAllowed extends HearsayError {
 /** Returns the route and its path parameter, `part`. Throws `RouteUnknown`, `MethodNotAllowed`. */
 export function findRoute(method: string, { segments }: Target): { route: Route; part: string } {
   const here = PATTERNS.filter((pattern) => isMatch(pattern, segments)).map(({ route }) => route);
-  if (here.length === 0) {
-    const isSlash = segments[0] === 'v1' && segments[1] === 'keys' && segments.length > 3;
-    const hint = isSlash ? 'Write a / in a key as %2F.' : 'See /v1/openapi.json for all routes, or try /v1/status.';
-    throw new HearsayError('RouteUnknown', `No route matches this path. ${hint}`);
-  }
+  if (here.length === 0) throw unknown('See /v1/openapi.json for all routes, or try /v1/status.');
   // HEAD runs the GET route, and node:http omits the body. That would be useless for a stream.
   const isMet = (each: Route): boolean =>
     each.method === method ||
     (method === 'HEAD' && each.method === 'GET' && (each.answer.type === 'json' || each.answer.type === 'text'));
   const route = here.find(isMet);
   if (route === undefined) throw new MethodNotAllowed(here.map((each) => each.method));
-  const part = segments[2] ?? '';
-  return { route, part: route.path.endsWith('/{key}') ? keyOf(part) : part };
+  return { route, part: route.path.endsWith('/{key}') ? keyOf(segments.slice(2)) : (segments[2] ?? '') };
 }
+
+const unknown = (hint: string): HearsayError => new HearsayError('RouteUnknown', `No route matches this path. ${hint}`);
 
 /** Returns true if the path belongs to the API. All of /v1 is reserved for future routes. */
 export const isOfApi = (segments: readonly string[]): boolean =>
   segments[0] === 'v1' || PATTERNS.some((pattern) => isMatch(pattern, segments));
 
 function isMatch({ segments: pattern }: Pattern, segments: readonly string[]): boolean {
+  // A key takes the rest of the path, so no route can have a segment after its key.
+  if (pattern.at(-1) === '{key}' && segments.length > pattern.length)
+    return pattern.slice(0, -1).every((part, i) => part === segments[i]);
   if (pattern.length !== segments.length) return false;
   return pattern.every((part, i) => (part.startsWith('{') ? segments[i] !== '' : part === segments[i]));
 }
 
 /**
- * Returns the key for a path segment. A leading `~` is dropped. This escapes the keys that cannot be a URL segment: the
+ * Returns the key for the rest of a path. A leading `~` is dropped. This escapes the keys that cannot be a URL segment: the
  * empty key (`~`), and `.` and `..` (`~.`, `~..`), which clients normalise away. The key `~a` is written `~~a`.
+ *
+ * Every slash is part of the key. `a/../b` is refused, because a client or proxy may or may not change it to `b`.
  */
-const keyOf = (segment: string): string => (segment.startsWith('~') ? segment.slice(1) : segment);
+function keyOf(segments: readonly string[]): string {
+  if (segments.length > 1 && segments.some((segment) => segment === '.' || segment === '..'))
+    throw unknown('If a key has . or .. between slashes, write each / as %2F.');
+  const text = segments.join('/');
+  return text.startsWith('~') ? text.slice(1) : text;
+}

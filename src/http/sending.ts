@@ -22,6 +22,7 @@ export async function send(
   if ('bytes' in answer) return streamBytes(answer.bytes, response, headers, slot.controller);
   // Not counted: the shared buffer stays in memory whether or not the client reads it.
   if ('shared' in answer) return sendWhole(response, status, headers, answer.shared);
+  if ('raw' in answer) return sendCounted(response, status, headers, answer.raw, slots);
   const bytes = Buffer.from('text' in answer ? answer.text : jsonText(answer.json));
   await sendCounted(response, status, headers, bytes, slots);
   if ('json' in answer) answer.after?.();
@@ -66,7 +67,7 @@ async function sendCounted(
   response: ServerResponse,
   status: number,
   headers: Reply['headers'],
-  bytes: Buffer,
+  bytes: Uint8Array,
   slots: Slots,
 ): Promise<void> {
   slots.unreadBytes += bytes.length;

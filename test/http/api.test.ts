@@ -656,7 +656,7 @@ describe('what is wrong', () => {
     ['GET', '/v1', 'RouteUnknown', 404],
     ['GET', '/v2/keys', 'RouteUnknown', 404],
     ['GET', '/v1/keys/', 'RouteUnknown', 404],
-    ['GET', '/v1/keys/a/b', 'RouteUnknown', 404],
+    ['GET', '/v1/keys/a/./b', 'RouteUnknown', 404],
     ['GET', '/v1/keys/../status', 'RouteUnknown', 404],
     ['POST', '/v1/keys', 'MethodNotAllowed', 405],
     ['PUT', '/v1/watch', 'MethodNotAllowed', 405],

@@ -17,12 +17,14 @@ import {
   WRITE_PARAMETERS,
   writing,
 } from '../demands.ts';
-import { type Json, toJson } from '../json.ts';
+import { TTL_LEFT, ttlField } from '../expiry.ts';
+import { fromAnswer, type Json, toJson } from '../json.ts';
 import { type AskedType, KINDS, kindsField, listIn, storedType, withoutList } from '../kinds.ts';
 import { CONTENT_PARAMETERS, listContents, listKeys } from '../listing.ts';
+import { RAW_MEDIA, rawAnswer } from '../raw.ts';
 import { invalidRequest, type Parameters } from '../request.ts';
 import { type Answer, type Body, type Call, json, type Route } from '../route.ts';
-import { BOOLEAN, COUNT, ID, list, object, orNull, type Schema, TEXT } from '../schema.ts';
+import { BOOLEAN, COUNT, ID, list, NUMBER, object, orNull, type Schema, TEXT } from '../schema.ts';
 import {
   type Address,
   ASKED_TYPE,
@@ -34,6 +36,7 @@ import {
   PUT_BODY,
   put,
   isContainer,
+  isSet,
   readOne,
   remove,
   tooLarge,
@@ -41,6 +44,7 @@ import {
   VALUE,
 } from '../values.ts';
 import { watchEvents } from '../watching.ts';
+import { putMap } from '../whole-map.ts';
 
 /** Parameters that select a value within a key. */
 export const PLACE_PARAMETERS = {
@@ -55,7 +59,7 @@ const NEXT: Schema = { ...orNull(TEXT), description: 'The `after` value for the 
 
 export const pageOf = (item: Schema): Schema => object({ items: list(item), next: NEXT });
 
-const TYPED_VALUE = { type: ASKED_TYPE, 'kinds?': KINDS, value: VALUE, 'conflicts?': list(VALUE) };
+const TYPED_VALUE = { type: ASKED_TYPE, 'kinds?': KINDS, value: VALUE, 'conflicts?': list(VALUE), 'ttlMs?': TTL_LEFT };
 
 const READ_ANSWER: Schema = {
   title: 'Read',
@@ -65,7 +69,10 @@ const READ_ANSWER: Schema = {
       { description: 'Without `type`: the values of all types.' },
     ),
     object({ ...PLACE_FIELDS, ...TYPED_VALUE }, { description: 'With `type`.' }),
-    object({ ...PLACE_FIELDS, type: TYPE, element: VALUE, value: BOOLEAN }, { description: 'With `element`.' }),
+    object(
+      { ...PLACE_FIELDS, type: TYPE, element: VALUE, value: BOOLEAN, 'ttlMs?': TTL_LEFT },
+      { description: 'With `element`.' },
+    ),
     object(
       { ...PLACE_FIELDS, type: ASKED_TYPE, items: list({}), next: NEXT },
       {
@@ -167,8 +174,13 @@ export const KEY_ROUTES: readonly Route[] = [
       element: { schema: VALUE, isJson: true, description: 'An element as JSON. Tests whether the set contains it.' },
       ...CONTENT_PARAMETERS,
       ...READ_PARAMETERS,
+      raw: {
+        schema: BOOLEAN,
+        description: 'Return only the value: text as text/plain, bytes as they are, others as JSON.',
+      },
     },
     headers: READ_HEADERS,
+    rawMedia: RAW_MEDIA,
     answer: json(READ_ANSWER, SESSION_ANSWER),
     codes: [
       ...DEMAND_CODES,
@@ -187,10 +199,17 @@ export const KEY_ROUTES: readonly Route[] = [
   {
     ...WRITE,
     method: 'PUT',
-    summary: 'Set a register (the default type), or turn a flag on or off',
+    summary: 'Set a register (the default type), turn a flag on or off, or write a whole map',
+    query: {
+      ...WRITE.query,
+      raw: { schema: BOOLEAN, description: 'The body is the value itself: text, bytes or JSON, by its content type.' },
+      ttlMs: { schema: NUMBER, description: 'With `raw`: the time to live in milliseconds.' },
+      merge: { schema: BOOLEAN, description: 'With `type=map`: keep the fields that the object does not name.' },
+    },
+    rawMedia: RAW_MEDIA,
     body: PUT_BODY,
     codes: [...WRITE_CODES, ...VALUE_CODES],
-    handle: (call) => change(call, write),
+    handle: (call) => change(call, (place, type) => write(place, type, call)),
   },
   {
     ...WRITE,
@@ -257,10 +276,16 @@ const addressOf = ({ part, query }: Call): Address => ({ key: part, fields: quer
 const named = ({ key, fields }: Address): { key: string; fields?: readonly string[] } =>
   fields.length === 0 ? { key } : { key, fields };
 
-function read(call: Call): Promise<Answer> {
+async function read(call: Call): Promise<Answer> {
   const address = addressOf(call);
-  return reading(call, address.key, (places) => readFrom(placeAt(places, address), address, call));
+  const isRaw = call.query.flag('raw');
+  if (isRaw && isPaged(call))
+    throw invalidRequest("'raw' returns a whole value and cannot be combined with paging parameters.");
+  const answer = await reading(call, address.key, (places) => readFrom(placeAt(places, address), address, call));
+  return isRaw && 'json' in answer ? rawAnswer(answer.json as object) : answer;
 }
+
+const isPaged = ({ query }: Call): boolean => Object.keys(CONTENT_PARAMETERS).some((name) => query.has(name));
 
 function readDocuments(call: Call): Promise<Answer> {
   const address = addressOf(call);
@@ -279,12 +304,16 @@ async function readFrom(place: Place<Writes>, address: Address, call: Call): Pro
   const { query } = call;
   const type = query.text<AskedType>('type');
   const element = query.text('element');
-  if (Object.keys(CONTENT_PARAMETERS).some((name) => query.has(name))) {
+  if (isPaged(call)) {
     if (element !== undefined)
       throw invalidRequest("'element' tests one element and cannot be combined with paging parameters.");
     return { ...named(address), type: type ?? null, ...(await listContents(call, address, type)) };
   }
-  if (element !== undefined) return { ...named(address), type: type ?? null, ...hasElement(place, type, element) };
+  if (element !== undefined) {
+    const found = hasElement(place, type, element);
+    const ttl = found.value && isSet(type) && ttlField(place, type, fromAnswer(found.element));
+    return { ...named(address), type: type ?? null, ...found, ...ttl };
+  }
   if (type === undefined) return readAll(place, address, call);
   if (type === 'list') return { ...named(address), type, value: await readWhole(address, type, call) };
   if (type === 'document') {
@@ -294,7 +323,7 @@ async function readFrom(place: Place<Writes>, address: Address, call: Call): Pro
   }
   const value = isContainer(type) ? await readWhole(address, type, call) : readOne(place, type);
   if (value === undefined) throw notFound(address, type);
-  return { ...named(address), type, value, ...kindsField(() => place, type), ...conflictsIn(place, type) };
+  return { ...named(address), type, value, ...kindsField(() => place, type), ...detailsOf(place, type, value) };
 }
 
 /** Reads everything at a place, one item per type. */
@@ -305,7 +334,7 @@ async function readAll(place: Place<Writes>, address: Address, { store }: Call):
     if (value === undefined) throw tooLarge(type);
     const kinds = kindsField(() => place, type)?.kinds;
     if (kinds?.includes('list') !== true || Array.isArray(value))
-      return [{ type, value: toJson(value), ...(kinds && { kinds }), ...conflictsIn(place, type) }];
+      return [{ type, value: toJson(value), ...(kinds && { kinds }), ...detailsOf(place, type, value) }];
     // Return the list separately. In one object with other fields, its internal field names would show.
     const others = kinds.filter((kind) => kind !== 'list');
     return [
@@ -322,9 +351,10 @@ async function readWhole({ key, fields }: Address, type: AskedType, { store, sig
   return toJson(type === 'list' ? listIn(value) : value);
 }
 
-function conflictsIn(place: Place<Writes>, type: TypeName): { conflicts?: Json } | undefined {
+function detailsOf(place: Place<Writes>, type: TypeName, value: unknown): { conflicts?: Json; ttlMs?: number } {
   const conflicts = type === 'register' ? conflictsOf(place) : undefined;
-  return conflicts && { conflicts };
+  const isOff = type !== 'register' && value === false;
+  return { ...(conflicts && { conflicts }), ...(!isOff && ttlField(place, type)) };
 }
 
 interface Change {
@@ -396,9 +426,12 @@ function changeOnce({ query, headers, body }: Call, place: Place<Writes>, act: A
   }
 }
 
-function write(place: Place<Writes>, asked: AskedType | undefined, body: Body): Change {
+function write(place: Place<Writes>, asked: AskedType | undefined, { query, body }: Call): Change {
   const type = asked ?? 'register';
-  return { type, written: put(place, type, body) };
+  if (query.has('merge') && type !== 'map') throw invalidRequest("'merge' needs type=map.");
+  if (query.has('ttlMs') && !query.flag('raw')) throw invalidRequest("Without 'raw', put 'ttlMs' in the body.");
+  const given = query.has('ttlMs') ? { ...body, ttlMs: query.number('ttlMs') } : body;
+  return { type, written: type === 'map' ? putMap(place, given, query.flag('merge')) : put(place, type, given) };
 }
 
 function applyOperation(place: Place<Writes>, type: AskedType | undefined, body: Body): Change {
