@@ -4,6 +4,7 @@ import { InvalidArgumentError } from 'commander';
 import { parseJson } from '../src/client/index.ts';
 import { type Failure, usageFailure } from './failure.ts';
 import { type Json, note } from './output.ts';
+import { refuseInputInShell } from './shell/session.ts';
 import { decodeText } from './text.ts';
 
 export const PORT_DEFAULT = 7717;
@@ -88,6 +89,7 @@ function numberFailure({ facts: { number, isWhole } }: RefusedNumber): Failure {
 
 /** Reads all of standard input. Rejects invalid text, because decoding it would change the bytes. */
 function readInput(isText: boolean): string {
+  refuseInputInShell();
   const bytes = readFileSync(0);
   const isMarked = /^(fffe|feff)/.test(bytes.toString('hex', 0, 2));
   let text: string;

@@ -8,6 +8,7 @@ import { Client, ClientError, type Fetch, nodeUrl } from '../src/client/index.ts
 import { usageFailure } from './failure.ts';
 import { oneLine, paint } from './output.ts';
 import { isLoopbackHost } from './platform.ts';
+import { shellSession } from './shell/session.ts';
 import { readText } from './text-file.ts';
 
 export interface NodeAddress {
@@ -37,10 +38,15 @@ function tokenOf(file: string | undefined, env = process.env): string | undefine
   return text === undefined || text.trim() === '' ? undefined : text.trim();
 }
 
+/** A stream has its own connection, so that it does not hold up the other requests of a command in the shell. */
+const STREAM = /\/v1\/(watch|verify|backup|export)$/;
+
 const overNodeHttp: Fetch = (target, { method, headers, body, signal }) => {
   const url = new URL(target);
   const isTls = url.protocol === 'https:';
   const bytes = body === undefined ? undefined : Buffer.from(body);
+  const session = shellSession();
+  const signals = [signal, session?.signal].filter((each) => each !== undefined);
   return new Promise((resolve, reject) => {
     const request = (isTls ? httpsRequest : httpRequest)({
       // node:http expects an IPv6 address without the URL's brackets.
@@ -51,7 +57,8 @@ const overNodeHttp: Fetch = (target, { method, headers, body, signal }) => {
       method,
       path: url.pathname + url.search,
       headers: { ...headers, ...(bytes && { 'content-length': bytes.length }) },
-      signal,
+      signal: signals.length > 1 ? AbortSignal.any(signals) : signals[0],
+      agent: STREAM.test(url.pathname) ? undefined : session?.agents[isTls ? 'https' : 'http'],
     });
     request.once('response', (response: IncomingMessage) => {
       warnOnce(headerText(response.headers['hearsay-warning']));

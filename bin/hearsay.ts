@@ -4,11 +4,10 @@
  * failure.ts).
  */
 import { createRequire } from 'node:module';
-import { type Command, CommanderError } from 'commander';
-import { harmless } from './controls.ts';
-import { EXIT, Failure, failureOf, jsonError } from './failure.ts';
-import { insides, note, paint } from './output.ts';
+import type { Command } from 'commander';
+import { EXIT, Failure } from './failure.ts';
 import { createProgram } from './program.ts';
+import { report } from './report.ts';
 
 const { version } = createRequire(import.meta.url)('hearsay/package.json') as { version: string };
 
@@ -40,16 +39,5 @@ try {
 
 /** Prints the error to stderr and returns the exit code. */
 function tell(error: unknown): number {
-  if (error instanceof CommanderError) return error.exitCode === 0 ? EXIT.ok : EXIT.usage;
-  const { code, message, hint, exitCode, cause } = failureOf(error);
-  if (isJson) {
-    process.stderr.write(jsonError(code, message, hint));
-  } else {
-    process.stderr.write(
-      `${paint('error:', 'red', process.stderr)} ${harmless(message)} ${paint(`[${code}]`, 'dim', process.stderr)}\n`,
-    );
-    if (hint !== undefined) note(hint);
-  }
-  if (running?.opts()['logLevel'] === 'debug') process.stderr.write(`${insides(cause ?? error)}\n`);
-  return exitCode;
+  return report(error, isJson, running?.opts()['logLevel'] === 'debug');
 }

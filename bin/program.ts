@@ -11,6 +11,7 @@ import { examples } from './definitions/common.ts';
 import { defineData } from './definitions/data.ts';
 import { defineLook } from './definitions/monitor.ts';
 import { defineNode } from './definitions/node.ts';
+import { defineShell } from './definitions/shell.ts';
 import { defineWhy } from './definitions/inspect.ts';
 import { jsonError } from './failure.ts';
 
@@ -46,6 +47,7 @@ export function createProgram(version: string, isJson = false): Command {
   defineApp(program);
   program.commandsGroup('Reading and writing:');
   defineData(program);
+  defineShell(program, (isLineJson) => createProgram(version, isLineJson));
   program.commandsGroup('Monitoring:');
   defineLook(program);
   program.commandsGroup('Debugging:');

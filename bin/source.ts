@@ -5,8 +5,10 @@
  *     await using source = await sourceOf(options);
  *     const status = await source.client.status();
  */
-import { Client, type Query, type SendOptions } from '../src/client/index.ts';
+import { setImmediate } from 'node:timers/promises';
+import { Client, type Fetch, type Query, type SendOptions } from '../src/client/index.ts';
 import { connect, type NodeAddress } from './client.ts';
+import { shellSession } from './shell/session.ts';
 
 export interface SourceOptions extends NodeAddress {
   /** Read this data directory instead of contacting a node. */
@@ -32,10 +34,20 @@ export interface Source extends AsyncDisposable {
 
 export async function sourceOf({ dir, ...node }: SourceOptions): Promise<Source> {
   if (dir === undefined) return sourceOver(connect(node), async () => {});
+  const opened = shellSession()?.opened;
+  if (opened?.dir === dir) return sourceOver(opened.client, async () => {});
   // Imported lazily, so that a command that queries a node does not wait for the database to load.
   const { openReadOnly } = await import('../src/index.ts');
   const store = await openReadOnly({ dir });
-  return sourceOver(new Client('http://directory', { fetch: store.fetch }), () => store.close());
+  const fetch: Fetch = async (url, init) => {
+    // Nothing else here waits for input, so a long listing would not notice Ctrl-C in the shell.
+    await setImmediate();
+    const signals = [init.signal, shellSession()?.signal].filter((each) => each !== undefined);
+    const signal = AbortSignal.any(signals);
+    signal.throwIfAborted();
+    return store.fetch(url, { ...init, signal });
+  };
+  return sourceOver(new Client('http://directory', { fetch }), () => store.close());
 }
 
 function sourceOver(client: Client, close: () => Promise<void>): Source {

@@ -1,6 +1,7 @@
 /** Reads text from files and pipes. `-` is standard input. Input that cannot be decoded is rejected with a hint. */
 import { createReadStream, readFileSync } from 'node:fs';
 import { EXIT, Failure } from './failure.ts';
+import { refuseInputInShell } from './shell/session.ts';
 import { decodeText, textLines } from './text.ts';
 
 /** Larger than the default chunk size, because a line can be 1 MiB long. */
@@ -30,6 +31,7 @@ export async function* readLines(
   mayBeCut = false,
   checkStart: (bytes: Buffer) => void = () => {},
 ): AsyncGenerator<readonly string[], void> {
+  if (file === '-') refuseInputInShell();
   const input = file === '-' ? process.stdin : createReadStream(file, { highWaterMark: PIECE_BYTES });
   try {
     yield* textLines(checked(input as AsyncIterable<Buffer>, checkStart), mayBeCut);

@@ -4,6 +4,7 @@ import { parseValue } from '../arguments.ts';
 import { usageFailure } from '../failure.ts';
 import { keysFromInput } from '../keys.ts';
 import { type Json, note, print, printJson, valueText } from '../output.ts';
+import { shellSession } from '../shell/session.ts';
 import { typesAt } from '../types-at.ts';
 import { tellOfWildcards } from '../wildcards.ts';
 import { besides, refuseMixing } from './beside.ts';
@@ -129,7 +130,7 @@ const nothing = async (): Promise<void> => {};
  * nothing is piped (on a terminal or in a service) and a key of that name exists.
  */
 async function arePiped(keys: readonly string[], options: PlaceOptions): Promise<boolean> {
-  if (keys.length !== 1 || keys[0] !== '-' || process.argv.at(-2) === '--') return false;
+  if (keys.length !== 1 || keys[0] !== '-' || (shellSession()?.words ?? process.argv).at(-2) === '--') return false;
   return !fstatSync(0).isCharacterDevice() || (await typesAt('-', [], options)).length === 0;
 }
 

@@ -30,12 +30,17 @@ export const examples = (...lines: readonly string[]): string =>
 
 /** A command that talks to a running node. */
 export function nodeCommand(parent: Command, name: string, description: string): Command {
+  const json = 'print JSON, as returned by the HTTP API (docs/reference/HTTP.md)';
+  return addressCommand(parent, name, description).option('--json', json);
+}
+
+/** A command with the options that name a node. */
+export function addressCommand(parent: Command, name: string, description: string): Command {
   return parent
     .command(name)
     .description(description)
     .addOption(new Option('-u, --url <url>', 'URL of the node').env('HEARSAY_URL').default(URL_DEFAULT))
-    .option('--token-file <file>', 'file with the token for a remote node; or set HEARSAY_TOKEN')
-    .option('--json', 'print JSON, as returned by the HTTP API (docs/reference/HTTP.md)');
+    .option('--token-file <file>', 'file with the token for a remote node; or set HEARSAY_TOKEN');
 }
 
 /** A read-only command. It queries a running node, or a data directory even if a node has it open (source.ts). */

@@ -1,0 +1,21 @@
+/** Prints the error of a command, for the command line and for the shell. */
+import { CommanderError } from 'commander';
+import { harmless } from './controls.ts';
+import { EXIT, failureOf, jsonError } from './failure.ts';
+import { insides, note, paint } from './output.ts';
+
+/** Prints the error to stderr and returns the exit code. Commander has already printed its own errors. */
+export function report(error: unknown, isJson: boolean, isDebug = false): number {
+  if (error instanceof CommanderError) return error.exitCode === 0 ? EXIT.ok : EXIT.usage;
+  const { code, message, hint, exitCode, cause } = failureOf(error);
+  if (isJson) {
+    process.stderr.write(jsonError(code, message, hint));
+  } else {
+    process.stderr.write(
+      `${paint('error:', 'red', process.stderr)} ${harmless(message)} ${paint(`[${code}]`, 'dim', process.stderr)}\n`,
+    );
+    if (hint !== undefined) note(hint);
+  }
+  if (isDebug) process.stderr.write(`${insides(cause ?? error)}\n`);
+  return exitCode;
+}

@@ -1,0 +1,33 @@
+/**
+ * What `hearsay shell` shares with the commands that it runs in its process. Commands do not know about the shell. The
+ * few files that reach outside the process (client.ts, source.ts and the readers of standard input) look here.
+ */
+import type { Agent } from 'node:http';
+import type { Client } from '../../src/client/index.ts';
+import { usageFailure } from '../failure.ts';
+
+export interface Session {
+  /** The arguments of the running command. */
+  readonly words: readonly string[];
+  /** Aborted on Ctrl-C. It cancels the command's requests. */
+  readonly signal: AbortSignal;
+  /** Hold the shell's connection, by URL scheme. */
+  readonly agents: { readonly http: Agent; readonly https: Agent };
+  /** The directory that the shell has open, if any. */
+  readonly opened: { readonly dir: string; readonly client: Client } | undefined;
+}
+
+let session: Session | undefined;
+
+/** Returns undefined outside the shell. */
+export const shellSession = (): Session | undefined => session;
+
+export function setShellSession(next: Session | undefined): void {
+  session = next;
+}
+
+/** Call it before reading standard input. Throws inside the shell, where that input holds the next commands. */
+export function refuseInputInShell(): void {
+  if (session === undefined) return;
+  throw usageFailure('Inside the shell, - cannot read standard input.', 'Run this command outside the shell.');
+}
