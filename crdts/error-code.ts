@@ -138,6 +138,7 @@ export type ErrorCode =
   | 'Unreachable'
   | 'Usage'
   | 'UserMismatch'
+  | 'ValueChanged'
   | 'ValueTooDeep'
   | 'ValueTooLarge'
   | 'VersionMismatch'

@@ -14,6 +14,7 @@ import type { Storable, Value } from '../../crdts/value.ts';
 import type {
   BucketDigests,
   ClockAnswer as Clock,
+  Comparison,
   Differences,
   ExplainOptions,
   Explanation,
@@ -35,10 +36,12 @@ import type {
   MadeToken,
   Member,
   Page,
+  Resolution,
   Rights,
   Status,
   TokenMode,
   Usage,
+  Written,
 } from './shapes.ts';
 import { eventsOf, type ServerEvent } from './events.ts';
 import {
@@ -327,6 +330,28 @@ export class Client extends Keys {
   /** Lists the changes that the node has seen and `clock` lacks. Returns one page. */
   differences(clock: string, { after, limit, signal }: ReportPage & CallOptions = {}): Promise<Differences> {
     return this.#plain('POST', '/v1/differences', { body: { clock, after, limit }, signal });
+  }
+
+  /** Lists what the member `from` has and the member `to` lacks, as far as the node knows. Returns one page. */
+  compare(from: string, to: string, { after, limit, signal }: ReportPage & CallOptions = {}): Promise<Comparison> {
+    return this.#plain('POST', '/v1/compare', { body: { from, to, after, limit }, signal });
+  }
+
+  /**
+   * Replaces the versions of a record with one of them, or with a new value. Throws `ValueChanged`, and writes nothing,
+   * if the record's versions are not those in `seen`.
+   */
+  resolve(
+    key: string,
+    { fields, type, value, element, ...rest }: Resolution,
+    { signal }: CallOptions = {},
+  ): Promise<Written> {
+    const body = {
+      ...rest,
+      ...(value !== undefined && { value: toJson(value) }),
+      ...(element !== undefined && { element: toJson(element) }),
+    };
+    return this.#ask('POST', `/v1/resolve/${keySegment(key)}`, { query: { field: fields, type }, body, signal });
   }
 
   /** Returns digests of all data in 256 buckets, to compare nodes with equal clocks. The node reads all its data. */

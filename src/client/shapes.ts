@@ -47,6 +47,23 @@ export interface Page<Item> {
   readonly next: string | null;
 }
 
+/** The argument of `Client.resolve`. It needs either `keep` or `value`. */
+export interface Resolution {
+  readonly fields?: readonly string[] | undefined;
+  /** Default: register. */
+  readonly type?: 'register' | 'flag-disable-wins' | 'set-remove-wins' | undefined;
+  /** The element. Sets only. */
+  readonly element?: Value | undefined;
+  /** The dots from `explain` whose outcome is `wins` or `loses`. */
+  readonly seen: readonly string[];
+  /** The dot of the version to keep, with its expiry time. */
+  readonly keep?: string | undefined;
+  /** A new value. Registers only. */
+  readonly value?: Value | undefined;
+  /** With `value`: a new time to live, or null for none. Default: the expiry time stays. */
+  readonly ttlMs?: number | null | undefined;
+}
+
 export interface Copies {
   readonly key: string;
   readonly events: number;

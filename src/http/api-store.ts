@@ -88,6 +88,7 @@ export interface ApiInspector {
   pending(options: Paging): Promise<object>;
   clock(options: Paging): Promise<object>;
   differences(clock: string, options: Paging): Promise<object>;
+  compare(from: string, to: string, options: Paging): Promise<object>;
   digests(options: Slow): Promise<object>;
   recordDigests(buckets: readonly number[], options: Paging & Slow): Promise<object>;
   find(

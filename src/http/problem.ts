@@ -64,6 +64,7 @@ const STATUS_OF_CODE: Readonly<Record<string, number>> = {
   Leaving: 503,
   MemberUnknown: 404,
   MemberAlive: 409,
+  ValueChanged: 409,
   RemoveSelf: 409,
   NotRemoved: 409,
   OperationPending: 503,

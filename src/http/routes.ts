@@ -12,6 +12,7 @@ import { LEAF_ROUTES } from './routes/leaves.ts';
 import { NODE_ROUTES } from './routes/node.ts';
 import { RIGHTS_ROUTE } from './routes/rights.ts';
 import { USAGE_ROUTES } from './routes/usage.ts';
+import { RESOLVE_ROUTE } from './routes/resolve.ts';
 import { USER_TOKEN_ROUTES } from './routes/user-tokens.ts';
 
 let document: Uint8Array | undefined;
@@ -28,6 +29,7 @@ const DOCUMENT_ROUTE: Route = {
 
 export const ROUTES: readonly Route[] = [
   ...KEY_ROUTES,
+  RESOLVE_ROUTE,
   ...INSPECT_ROUTES,
   ...CLUSTER_ROUTES,
   RIGHTS_ROUTE,

@@ -11,7 +11,7 @@ import { fromJson, type Json, parseJson, toJson } from './json.ts';
 import { type AskedType, removeKind } from './kinds.ts';
 import { invalidRequest } from './request.ts';
 import type { Body } from './route.ts';
-import { integer, NUMBER, object, oneOf, type Schema } from './schema.ts';
+import { integer, NUMBER, object, oneOf, orNull, type Schema, TEXT } from './schema.ts';
 
 export const TYPES = Object.keys(TYPE_BYTES) as readonly TypeName[];
 
@@ -37,7 +37,7 @@ const INDEX: Schema = {
   description: 'The index of a list item. A negative index counts from the end.',
 };
 
-/** The body for `operate`. `amount` is for counters; `index`, `to` and `count` are for lists. */
+/** The body for `operate`. `amount` is for counters; `index`, `to`, `count`, `id` and `after` are for lists. */
 export const OPERATION_BODY = object(
   {
     op: oneOf('add', 'remove', 'insert', 'move'),
@@ -47,6 +47,11 @@ export const OPERATION_BODY = object(
     'index?': INDEX,
     'to?': { ...INDEX, description: 'The index of the item after the move.' },
     'count?': { ...integer(1, 10_000), description: 'How many items to remove. Default: 1.' },
+    'id?': { ...TEXT, description: 'The id of the list item to move or remove, instead of its index.' },
+    'after?': {
+      ...orNull(TEXT),
+      description: 'With `id`: the id of the item to move it behind, or null for the start.',
+    },
   },
   {
     examples: [
@@ -181,6 +186,7 @@ function refuseDocument(type: AskedType): void {
 }
 
 function changeList(items: List<Writes>, body: Body): Writes | undefined {
+  if (body['id'] !== undefined) return changeItem(items, body['id'] as string, body);
   const [index, to, count] = [body['index'], body['to'], body['count']] as (number | undefined)[];
   switch (body['op']) {
     case 'insert': {
@@ -202,6 +208,18 @@ function changeList(items: List<Writes>, body: Body): Writes | undefined {
     default:
       return undefined;
   }
+}
+
+/** Unlike an index, an id still names the same item after other clients have changed the list. */
+function changeItem(items: List<Writes>, id: string, body: Body): Writes {
+  if (body['op'] === 'remove') {
+    checkFields(body, ['op', 'id']);
+    return items.remove(id);
+  }
+  if (body['op'] !== 'move' || body['after'] === undefined)
+    throw invalidRequest(`'id' applies to {"op": "remove", "id": …} and {"op": "move", "id": …, "after": …}.`);
+  checkFields(body, ['op', 'id', 'after']);
+  return items.moveAfter(id, body['after'] as string | null);
 }
 
 /** DELETE: removes what this node has seen of one type, or of all types if `type` is undefined. */

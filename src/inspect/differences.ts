@@ -30,9 +30,13 @@ export function differences(
   options: PageOptions = {},
   budget = new ValueBudget(VALUES_BYTES),
 ): Differences {
+  return recordsWith(subject, subject.engine.clock.minus(theirs), options, budget);
+}
+
+/** Returns a page of the records that hold the dots of `ahead`, a subset of the local clock. */
+export function recordsWith(subject: Subject, ahead: Clock, options: PageOptions, budget: ValueBudget): Differences {
   const { after, limit = LIMIT_DEFAULT } = options;
   const { engine } = subject;
-  const ahead = engine.clock.minus(theirs);
   const { remaining, end } = rangesBehind(ahead, after === undefined ? null : dotOfToken(after));
   const held = engine.walk(remaining, limit);
   const next = remaining.isEmpty ? end : (held.at(-1) ?? null);

@@ -25,7 +25,7 @@ import {
   ValueBudget,
 } from './place.ts';
 import { rowsOrGaps } from './readable.ts';
-import type { Subject } from './subject.ts';
+import { namedDot, type Subject } from './subject.ts';
 
 export const FINDABLE: readonly Findable[] = ['conflicts', 'large', 'expiring'];
 
@@ -82,7 +82,7 @@ function corruptAt(path: Path): FoundRecord {
 }
 
 function foundIn(
-  { nowMs }: Subject,
+  subject: Subject,
   path: Path,
   row: Row,
   { what, bytes: least = BYTES_DEFAULT }: FindOptions,
@@ -95,7 +95,7 @@ function foundIn(
     return isLarge ? { ...placeOf(path), bytes } : null;
   }
   const { type } = parsePath(path);
-  const versions = concurrentVersions(type, row.entries, nowMs);
+  const versions = concurrentVersions(type, row.entries, subject.nowMs);
   if (versions.length < 2) return null;
   const values: Value[] = [];
   for (const entry of versions) {
@@ -103,7 +103,8 @@ function foundIn(
     budget.spend(entry.body.length + 1);
     values.push(payloadOf(type, entry));
   }
-  return { ...placeOf(path), bytes, versions: versions.length, values };
+  const dots = versions.map((entry) => namedDot(subject, entry));
+  return { ...placeOf(path), bytes, versions: versions.length, values, dots };
 }
 
 /** Returns the conflicting dots, winner first. Fewer than two means that there is no conflict. */

@@ -208,6 +208,30 @@ export interface Differences extends Page<DifferingRecord> {
   readonly mayMissDeletes: boolean;
 }
 
+/** What the member `from` has and the member `to` lacks, as far as this replica knows. */
+export interface Comparison extends Page<DifferingRecord> {
+  readonly from: ComparedMember;
+  readonly to: ComparedMember;
+  /** The number of events, including overwritten ones. Null if the clock of either member is unknown. */
+  readonly events: number | null;
+  /** How many of `events` this replica lacks too. `items` cannot list their records. */
+  readonly eventsNotHere: number | null;
+  /** True if this replica may have garbage-collected tombstones that `to` has not seen. */
+  readonly mayMissDeletes: boolean;
+}
+
+export interface ComparedMember {
+  readonly node: string;
+  readonly name: string | null;
+  /**
+   * What this replica knows of the member's clock. `own`: it is this replica. `live`: it is connected and reports its
+   * changes. `stale`: the clock is that of the last contact. `none`: no contact since this node started.
+   */
+  readonly knowledge: 'own' | 'live' | 'stale' | 'none';
+  /** Seconds since the member's last sign of life, or null if unknown. A stale clock is at least this old. */
+  readonly silenceS: number | null;
+}
+
 export interface DifferingRecord extends RecordPlace {
   /** The record's path as text. It sorts in record order, so it can be used to merge the results of two nodes. */
   readonly path: string;
@@ -275,6 +299,8 @@ export interface FoundRecord extends RecordPlace {
   readonly values?: readonly Value[];
   /** For `conflicts`: the total number of concurrent values. */
   readonly versions?: number;
+  /** For `conflicts`: the dot of each concurrent value, in the order of `values`. */
+  readonly dots?: readonly NamedDot[];
   readonly expiresMs?: number;
   /** Set if the record is corrupt, so that it is unknown whether it matches. */
   readonly isDamaged?: true;

@@ -13,6 +13,7 @@ import type { Value } from '../../crdts/value.ts';
 import type {
   BucketDigests,
   ClockAnswer,
+  Comparison,
   Contents,
   Differences,
   DifferingRecord,
@@ -34,6 +35,7 @@ import type {
   WholeOptions,
 } from '../inspect/reports.ts';
 import { clockReport } from '../inspect/clocks.ts';
+import { compare } from '../inspect/comparison.ts';
 import { contentsOf } from '../inspect/contents.ts';
 import { differences } from '../inspect/differences.ts';
 import { bucketDigests, recordDigests } from '../inspect/digests.ts';
@@ -159,6 +161,18 @@ export class Inspector {
     const theirs = decodePosition(fromBase64Url(clock) ?? NO_BYTES);
     const page = await this.#inParts(options, (part, budget) =>
       differences(this.#host.subject(), theirs, part, budget),
+    );
+    return { ...page, items: joined(page.items) };
+  }
+
+  /**
+   * Lists what the member `from` has and the member `to` lacks, by the clocks that they last reported to this store.
+   * Both are node ids. Throws `MemberUnknown`, `RecordDamaged`.
+   */
+  async compare(from: string, to: string, options: PageOptions = {}): Promise<Comparison> {
+    checkPage(options);
+    const page = await this.#inParts(options, (part, budget) =>
+      compare(this.#host.subject(), { from, to }, part, budget),
     );
     return { ...page, items: joined(page.items) };
   }

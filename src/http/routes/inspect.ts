@@ -145,21 +145,40 @@ const CLOCK = object(
   { title: 'Clock' },
 );
 
-const DIFFERENCES = object(
-  {
-    items: list(
-      object({
-        path: TEXT,
-        ...RECORD,
-        isDeleted: BOOLEAN,
-        dots: list(object({ ...NAMED_DOT, kind: KIND, ...VALUE_OR_SIZE })),
-      }),
-    ),
-    next: NEXT,
-    events: COUNT,
-    mayMissDeletes: BOOLEAN,
+const DIFFERING = {
+  items: list(
+    object({
+      path: TEXT,
+      ...RECORD,
+      isDeleted: BOOLEAN,
+      dots: list(object({ ...NAMED_DOT, kind: KIND, ...VALUE_OR_SIZE })),
+    }),
+  ),
+  next: NEXT,
+  mayMissDeletes: BOOLEAN,
+};
+
+const DIFFERENCES = object({ ...DIFFERING, events: COUNT }, { title: 'Differences' });
+
+const COMPARED_MEMBER = object({
+  node: ID,
+  name: orNull(TEXT),
+  knowledge: {
+    ...oneOf('own', 'live', 'stale', 'none'),
+    description: "What this node knows of the member's clock. `stale` is the clock at the last contact.",
   },
-  { title: 'Differences' },
+  silenceS: { ...orNull(NUMBER), description: 'Seconds since its last sign of life.' },
+});
+
+const COMPARISON = object(
+  {
+    from: COMPARED_MEMBER,
+    to: COMPARED_MEMBER,
+    ...DIFFERING,
+    events: { ...orNull(COUNT), description: 'Null if the clock of either member is unknown.' },
+    eventsNotHere: { ...orNull(COUNT), description: 'How many of the events this node lacks too, and cannot list.' },
+  },
+  { title: 'Comparison' },
 );
 
 const BUCKET: Schema = integer(0, 255);
@@ -189,6 +208,7 @@ const FOUND = object(
         bytes: COUNT,
         'values?': list(VALUE),
         'versions?': COUNT,
+        'dots?': list(object(NAMED_DOT)),
         'expiresMs?': TIME,
         'isDamaged?': BOOLEAN,
       }),
@@ -247,6 +267,17 @@ export const INSPECT_ROUTES: readonly Route[] = [
     codes: [...CURSOR_CODES, 'InvalidClock'],
     handle: async ({ store, body }) =>
       answer(await store.inspect().differences(body['clock'] as string, pageInBody(body))),
+  },
+  {
+    method: 'POST',
+    path: '/v1/compare',
+    summary: 'List the changes that one member has and another lacks, by the clocks that they reported to this node',
+    needs: 'admin',
+    body: object({ from: ID, to: ID, ...PAGE_BODY }),
+    answer: json(COMPARISON),
+    codes: [...CURSOR_CODES, 'MemberUnknown'],
+    handle: async ({ store, body }) =>
+      answer(await store.inspect().compare(body['from'] as string, body['to'] as string, pageInBody(body))),
   },
   {
     method: 'POST',
