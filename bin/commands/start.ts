@@ -10,7 +10,7 @@
  */
 import { existsSync, statSync } from 'node:fs';
 import { resolve } from 'node:path';
-import { open, type OpenOptions, type Sighting, type Store } from '../../src/index.ts';
+import { consolePortOf, open, type OpenOptions, type Sighting, type Store } from '../../src/index.ts';
 import { PORT_DEFAULT } from '../arguments.ts';
 import { parseNodeUrl } from '../client.ts';
 import { harmless } from '../controls.ts';
@@ -42,6 +42,8 @@ export interface StartOptions {
   readonly tlsKey?: string;
   readonly cors?: readonly string[];
   readonly serve?: string;
+  readonly console?: boolean;
+  readonly consolePort?: number;
   readonly qr?: boolean;
   readonly connections?: number;
   readonly alone?: boolean;
@@ -106,6 +108,11 @@ function settingsOf(given: StartOptions): Settings {
     );
   }
   if (given.qr === true && given.serve === undefined) throw usageFailure('--qr requires --serve.');
+  if (given.consolePort !== undefined && given.console === false) {
+    throw usageFailure('--console-port cannot be used with --no-console.');
+  }
+  if (given.consolePort === given.port && given.port !== 0)
+    throw usageFailure('--console-port must differ from --port.');
   if (given.lanPort !== undefined && given.lan !== true) throw usageFailure('--lan-port requires --lan.');
   // Check this early, before a cluster is created for the app.
   if (given.serve !== undefined && !isFolder(given.serve)) {
@@ -149,7 +156,15 @@ function storeOptions(options: Settings, { key, token, isFounding }: Credentials
     token,
     rejoin,
     interests: prefix,
-    listen: { host, port, tls, cors: options.cors, serve: options.serve, connectionsMax: options.connections },
+    listen: {
+      host,
+      port,
+      tls,
+      cors: options.cors,
+      serve: options.serve,
+      connectionsMax: options.connections,
+      console: options.consolePort === undefined ? options.console : { port: options.consolePort },
+    },
     join: join.map(peerUrl),
     addresses: address?.map((text) => appUrlOf(peerUrl(text)).slice(0, -1)),
     discovery: options.lan !== true ? 'none' : options.lanPort === undefined ? 'lan' : { port: options.lanPort },
@@ -215,6 +230,13 @@ function tellOfStrangers(store: Store, logger: Logger): void {
 const urlsOf = (store: Store, { host, tlsCert }: Settings): string[] =>
   reachableHosts(host).map((each) => urlOf(each, store.port ?? 0, tlsCert !== undefined));
 
+/** Returns the console's URL at the node's first address, or null if the console is off. */
+function consoleUrl(store: Store, options: Settings): string | null {
+  const port = consolePortOf(store);
+  const [host = options.host] = reachableHosts(options.host);
+  return port === null ? null : `${urlOf(host, port, options.tlsCert !== undefined)}/ui/`;
+}
+
 /** Returns the app's URL, based on the first `--address` or else on the node's first address. */
 function appUrl(store: Store, options: Settings): string {
   const [address = urlsOf(store, options)[0] ?? ''] = options.address ?? [];
@@ -249,6 +271,7 @@ function introduction(store: Store, options: Settings, { key, isNewKey }: Creden
     keyFile: key === undefined ? null : keyFileOf(dir),
     isNewKey,
     pid: process.pid,
+    console: consoleUrl(store, options),
     ...(options.serve !== undefined && { app: appUrl(store, options) }),
   };
 }
@@ -271,6 +294,7 @@ async function introduce(store: Store, options: Settings, credentials: Credentia
     ],
     ['listening', urlsOf(store, options).join(', ')],
     ...(options.serve === undefined ? [] : [['app', invitation ?? appUrl(store, options)]]),
+    ...(options.console === false ? [] : [['console', consoleUrl(store, options) ?? '']]),
     ['try', `${ownCommand().client} set greeting hello${where}`],
     ...(role === 'leaf' ? [] : [['to join', joinLine(store, options, credentials, url)]]),
   ];

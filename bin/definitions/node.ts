@@ -49,6 +49,12 @@ export function defineNode(program: Command): void {
       '--serve <directory>',
       'serve the web app in this directory to the local network (see --host), with the browser library at /hearsay/index.js',
     )
+    .option('--no-console', 'do not serve the web console')
+    .option(
+      '--console-port <port>',
+      'serve the web console on this port; default: --port, or a free port with --serve',
+      parseCount(0, 65_535),
+    )
     .option('--qr', 'with --serve: print the app invitation even if the output is not a terminal')
     .option(
       '--connections <number>',

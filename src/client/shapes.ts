@@ -229,7 +229,7 @@ export interface Rights {
   /** The key prefixes that it may write. Null means all keys. */
   readonly writable: readonly string[] | null;
   /** Null if it sent no token. */
-  readonly token: { readonly id: string; readonly name: string; readonly expiresMs: number | null } | null;
+  readonly token: { readonly id: string; readonly expiresMs: number | null } | null;
 }
 
 export interface ListedToken {

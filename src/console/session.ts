@@ -4,7 +4,7 @@ import { useContext } from 'preact/hooks';
 import type { Client, Rights } from '../client/index.ts';
 
 export interface Session {
-  /** The shell handles a rejected token and an unreachable node for every request of this client. */
+  /** app.ts notices a rejected token or an unreachable node within seconds, so pages need only show the error. */
   readonly client: Client;
   readonly rights: Rights;
   readonly isAdmin: boolean;

@@ -1,13 +1,38 @@
 /** The frame around every page: the navigation, the node's name and the caller's rights. */
-import type { VNode } from 'preact';
+import type { ComponentChildren, VNode } from 'preact';
+import { useEffect, useErrorBoundary, useLayoutEffect, useRef } from 'preact/hooks';
 import { html } from './html.ts';
 import { PAGES } from './pages.ts';
+import { usePoll } from './poll.ts';
 import { hrefOf, useRoute } from './router.ts';
+import { useSession } from './session.ts';
 
-export function Shell(): VNode {
+export function Shell({ onSignOut }: { readonly onSignOut: () => void }): VNode {
+  const { client, rights, canWrite } = useSession();
   const route = useRoute();
   const page = PAGES.find(({ name }) => name === route.page) ?? PAGES[0];
-  return html`<header class="top">
+  const { data: nodeName } = usePoll(async (signal) => (await client.status({ signal })).name, null, [client]);
+  const main = useRef<HTMLElement>(null);
+  const shown = useRef(page);
+
+  useEffect(() => {
+    document.title = [page.title, nodeName, 'hearsay'].filter(Boolean).join(' · ');
+  }, [page, nodeName]);
+  // A keyboard or screen reader continues in the new page. A change of parameters leaves the focus alone.
+  useLayoutEffect(() => {
+    if (shown.current === page) return;
+    shown.current = page;
+    scrollTo(0, 0);
+    if (!main.current?.contains(document.activeElement)) main.current?.focus({ preventScroll: true });
+  }, [page]);
+
+  // Following the link would change the route.
+  const skip = (event: Event): void => {
+    event.preventDefault();
+    main.current?.focus();
+  };
+  return html`<a class="skip button" href="#main" onClick=${skip}>Skip to content</a>
+    <header class="top">
       <a class="brand" href="#/"><img src="icon.svg" alt="" />hearsay</a>
       <nav aria-label="Pages">
         ${PAGES.map(
@@ -15,6 +40,23 @@ export function Shell(): VNode {
             html`<a href=${hrefOf(name)} aria-current=${name === page.name ? 'page' : undefined}>${title}</a>`,
         )}
       </nav>
+      <div class="caller">
+        <span class="node-name muted" title="The node that serves this console">${nodeName}</span>
+        ${!canWrite() && html`<span class="badge">Read-only</span>`}
+        ${rights.token && html`<button class="small" onClick=${onSignOut}>Sign out</button>`}
+      </div>
     </header>
-    <main><${page.component} params=${route.params} /></main>`;
+    <main id="main" tabindex="-1" aria-label=${page.title} ref=${main}>
+      <${Boundary} key=${page.name}><${page.component} params=${route.params} /><//>
+    </main>`;
+}
+
+/** Keeps the navigation usable if a page fails to render. */
+function Boundary({ children }: { readonly children: ComponentChildren }): ComponentChildren {
+  const [error, retry] = useErrorBoundary((thrown) => console.error(thrown)) as [unknown, () => void];
+  if (!error) return children;
+  return html`<div class="notice bad row" role="alert">
+    <span class="grow"><strong>This page failed.</strong> ${(error as Error).message}</span>
+    <button onClick=${retry}>Try again</button>
+  </div>`;
 }

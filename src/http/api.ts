@@ -1,6 +1,7 @@
 /**
  * The HTTP API `/v1`: three entry points that share one pipeline. docs/reference/HTTP.md is the contract, and routes.ts
  * lists the routes. If the node serves a web app, `handle` serves its files at all other paths (files.ts).
+ * `handleWithConsole` serves the web console in its place (console.ts).
  *
  *     handle: HTTP request ───────┐                   ┌─▶ JSON, text, events, bytes (sending.ts)
  *     askFor: WebSocket upgrade ──┼─▶ pipeline.ts ────┤
@@ -43,8 +44,8 @@ export interface ApiOptions extends Partial<Pick<Context, 'leave' | 'metrics' | 
   readonly cors?: readonly string[] | undefined;
   /** Serves GET and HEAD at every path outside the API. By default, nothing is served there. */
   readonly files?: Files | undefined;
-  /** Loads the web console, which is served at `/` and `/ui/` unless there are `files`. */
-  readonly console?: (() => Promise<ConsoleFiles>) | undefined;
+  /** Loads the files of the web console. By default, there is no console. */
+  readonly loadConsole?: (() => Promise<ConsoleFiles>) | undefined;
   /** Counts responses. */
   readonly meter?: HttpMeter | undefined;
   /** Returns true if the node was removed from its cluster. Responses to writes then carry a warning. */
@@ -79,6 +80,8 @@ export interface Upgraded {
 export interface Api {
   /** The request listener for `createServer`. Never throws. */
   readonly handle: (request: IncomingMessage, response: ServerResponse) => void;
+  /** Like `handle`, but serves the web console and never `files`. */
+  readonly handleWithConsole: Api['handle'];
   /**
    * Makes an in-process request. It uses the same routes, checks and responses, with full permissions and no
    * concurrency limits. Never throws. If a stream fails midway, its reader gets the error.
@@ -93,12 +96,19 @@ export interface Api {
   close(): Promise<void>;
 }
 
+/** Returns what serves a GET or HEAD outside the API, or undefined to leave the request to the API. */
+type Pages = (visit: Visit) => Files | Promise<ConsoleFiles> | undefined;
+
+/** Only a browser is led from `/` to the console. A program gets the API's 404. */
+const isOfConsole = ({ url, headers }: Visit): boolean =>
+  /^\/ui([/?]|$)/.test(url) || (/^\/(\?|$)/.test(url) && headers['accept']?.includes('text/html') === true);
+
 /** Request ids accepted from a client. Any other id is replaced by a generated one. */
 const REQUEST_ID = /^[\w.:/+=-]{1,128}$/;
 
 /** Creates the API for an open store. It keeps only counters, so one store can have several. */
 export function createApi(store: ApiStore, options: ApiOptions = {}): Api {
-  const { logger, authority = null, cors = [], files, meter, spans = null } = options;
+  const { logger, authority = null, cors = [], files, loadConsole, meter, spans = null } = options;
   const pipeline = new Pipeline({
     store,
     admission: { authority, origins: cors },
@@ -121,22 +131,24 @@ export function createApi(store: ApiStore, options: ApiOptions = {}): Api {
 
   // ---------------------------------------------------------------- over HTTP
 
-  const handle = (request: IncomingMessage, response: ServerResponse): void => {
-    // The client can disconnect at any time. Errors from writing after that are harmless.
-    request.on('error', () => {});
-    response.on('error', () => {});
-    closeWithClient(request, response);
-    const turn = takeTurn(request);
-    const done = serve(request, response, turn)
-      .catch(() => void response.destroy())
-      .finally(() => {
-        turn.end();
-        underWay.delete(done);
-      });
-    underWay.add(done);
-  };
+  const listenerOf =
+    (pages: Pages): Api['handle'] =>
+    (request, response) => {
+      // The client can disconnect at any time. Errors from writing after that are harmless.
+      request.on('error', () => {});
+      response.on('error', () => {});
+      closeWithClient(request, response);
+      const turn = takeTurn(request);
+      const done = serve(request, response, turn, pages)
+        .catch(() => void response.destroy())
+        .finally(() => {
+          turn.end();
+          underWay.delete(done);
+        });
+      underWay.add(done);
+    };
 
-  async function serve(request: IncomingMessage, response: ServerResponse, turn: Turn): Promise<void> {
+  async function serve(request: IncomingMessage, response: ServerResponse, turn: Turn, pages: Pages): Promise<void> {
     const beginMs = performance.now();
     const { method = '', url = '', headers } = request;
     const requestId = requestIdOf(headers['x-request-id']);
@@ -155,7 +167,7 @@ export function createApi(store: ApiStore, options: ApiOptions = {}): Api {
     };
     let code: string | null = null;
     try {
-      await answerOver(request, response, visit);
+      await answerOver(request, response, visit, pages);
     } catch (error) {
       code = error instanceof HearsayError ? error.code : 'Internal';
       note(visit, error);
@@ -165,21 +177,21 @@ export function createApi(store: ApiStore, options: ApiOptions = {}): Api {
     }
   }
 
-  async function answerOver(request: IncomingMessage, response: ServerResponse, visit: Visit): Promise<void> {
+  async function answerOver(
+    request: IncomingMessage,
+    response: ServerResponse,
+    visit: Visit,
+    pages: Pages,
+  ): Promise<void> {
     const preflight = preflightHeaders(request, cors);
     if (preflight !== undefined) {
       response.writeHead(204, { ...visit.told, ...preflight });
       return ended(response);
     }
-    if (files !== undefined && (visit.method === 'GET' || visit.method === 'HEAD')) {
-      const segments = segmentsOf(visit.url);
-      if (!isOfApi(segments)) {
-        if (pipeline.isClosing) throw closing();
-        return files.answer(`/${segments.join('/')}`, request, response, visit.told);
-      }
-    }
-    if (options.console !== undefined && visit.method === 'GET' && /^\/(ui(\/.*)?)?$/.test(visit.url)) {
-      return (await options.console()).answer(visit.url, request, response, visit.told);
+    const page = visit.method === 'GET' || visit.method === 'HEAD' ? pages(visit) : undefined;
+    if (page !== undefined) {
+      if (pipeline.isClosing) throw closing();
+      return (await page).answer(`/${segmentsOf(visit.url).join('/')}`, request, response, visit.told);
     }
     try {
       const reply = await pipeline.answer(visit);
@@ -269,7 +281,13 @@ export function createApi(store: ApiStore, options: ApiOptions = {}): Api {
     if (!isExpected(error)) logger?.error({ ...logFieldsOf(visit), method, error }, 'request failed');
   }
 
-  return { handle, ask, askFor, close: () => pipeline.close(underWay) };
+  return {
+    handle: listenerOf(({ url }) => (files === undefined || isOfApi(segmentsOf(url)) ? undefined : files)),
+    handleWithConsole: listenerOf((visit) => (isOfConsole(visit) ? loadConsole?.() : undefined)),
+    ask,
+    askFor,
+    close: () => pipeline.close(underWay),
+  };
 }
 
 /** Returns the signal that cancels waits for other members when the client disconnects or the node shuts down. */

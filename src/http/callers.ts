@@ -46,7 +46,9 @@ export function callerOf(
   bearer = bearerOf(request),
 ): Caller {
   const isPermitted = origins.includes(originOf(request) ?? '');
-  if (!isPermitted && isForeignPage(request, bearer !== undefined)) {
+  // Behind a proxy that terminates TLS or rewrites Host, only the browser knows that the page is the node's own.
+  const isOwnPage = bearer !== undefined && request.headers['sec-fetch-site'] === 'same-origin';
+  if (!isPermitted && !isOwnPage && isForeignPage(request, bearer !== undefined)) {
     throw new HearsayError('ForeignPage', 'The API rejects web pages from other sites. Allow the origin with --cors.');
   }
   if (bearer !== undefined) return callerWith(bearer, authority);

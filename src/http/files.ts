@@ -25,7 +25,9 @@ import { Gzipped, textTypeOf, wantsGzip } from './gzipped.ts';
 export interface FilesOptions {
   readonly dir: string;
   /** The directory of hearsay's browser build. It need not exist. */
-  readonly buildDir: string;
+  readonly buildDir?: string;
+  /** Returns the text of a 404 response, or undefined for the default. */
+  readonly notFound?: (path: string) => string | undefined;
   /** Accept any `Host` header. Any site can then read the files through DNS rebinding. */
   readonly isForAnyHost: boolean;
 }
@@ -81,7 +83,8 @@ export class Files {
     this.#count++;
     try {
       const found = await this.#find(path);
-      if (found === undefined) return await say(response, 404, 'Page not found.', told);
+      if (found === undefined)
+        return await say(response, 404, this.#options.notFound?.(path) ?? 'Page not found.', told);
       if (found === FOLDER)
         return await say(response, 301, 'This is a directory. Add a trailing slash.', {
           ...told,
@@ -109,7 +112,7 @@ export class Files {
   async #find(path: string): Promise<Found | typeof FOLDER | undefined> {
     const { dir, buildDir } = this.#options;
     const own = await fileAt(dir, path);
-    if (own !== undefined || !path.startsWith(BUILD_PATH)) return own;
+    if (own !== undefined || buildDir === undefined || !path.startsWith(BUILD_PATH)) return own;
     const built = await fileAt(buildDir, path.slice(BUILD_PATH.length));
     return typeof built === 'object' && HASHED.test(built.file) ? { ...built, caching: FOR_EVER } : built;
   }

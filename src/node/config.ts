@@ -158,7 +158,23 @@ function checkListen(listen: ListenOptions, hasKey: boolean): ListenConfig {
     );
   }
   check('listen.serve', serve, serve === undefined || isDirectory(serve), 'an existing, readable directory');
-  return { port, host, connectionsMax, tls: tls ?? null, cors: cors ?? [], serve: serve ?? null };
+  return {
+    port,
+    host,
+    connectionsMax,
+    tls: tls ?? null,
+    cors: cors ?? [],
+    serve: serve ?? null,
+    console: checkConsole(listen),
+  };
+}
+
+function checkConsole({ console: given = true, port, serve }: ListenOptions): boolean | number {
+  if (typeof given === 'boolean') return given && serve !== undefined ? 0 : given;
+  const isPort = typeof given === 'object' && given !== null && isCount(given.port, 0, 65_535);
+  check('listen.console', given, isPort, 'true, false or an object such as { port: 7727 }');
+  check('listen.console.port', given.port, given.port === 0 || given.port !== port, 'different from listen.port');
+  return given.port;
 }
 
 function isDirectory(path: unknown): boolean {

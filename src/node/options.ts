@@ -172,6 +172,11 @@ export interface ListenOptions {
    * the port. See docs/reference/HTTP.md. Default: none.
    */
   readonly serve?: string | undefined;
+  /**
+   * Serves the web console at `/ui/` (docs/guides/CONSOLE.md). `{ port }` gives it a port of its own. With `serve` it
+   * always has one, by default a free one, which `consolePortOf` reports. Default: true.
+   */
+  readonly console?: boolean | { readonly port: number } | undefined;
   /** Paths of a PEM certificate and its private key. The port then accepts only https and wss. */
   readonly tls?: { readonly cert: string; readonly key: string } | undefined;
 }
@@ -214,6 +219,8 @@ export interface ListenConfig {
   readonly tls: { readonly cert: string; readonly key: string } | null;
   readonly cors: readonly string[];
   readonly serve: string | null;
+  /** True serves the console on `port`, and a number on that port instead. */
+  readonly console: boolean | number;
 }
 
 const OPTION_NAMES: readonly string[] = [

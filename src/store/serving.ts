@@ -1,13 +1,17 @@
 /**
  * The store's server. One port carries the HTTP API, its WebSockets, the files of a web app and peer connections.
+ * It also carries the web console, unless there is an app. The console then has a second port, and so its own origin,
+ * which keeps its token from the app's scripts.
  *
  * Invariant: requests are answered from the moment `serve` resolves until `close` is called.
  */
+import type { Server } from 'node:http';
 import { fileURLToPath } from 'node:url';
 import { isRevoked } from '../cluster/revocations.ts';
 import { type Api, createApi } from '../http/api.ts';
 import { refusalOfUpgrade } from '../http/browsers.ts';
-import { readCertificate } from '../http/certificate.ts';
+import { type Certificate, readCertificate } from '../http/certificate.ts';
+import type { ConsoleFiles } from '../http/console.ts';
 import type { Files } from '../http/files.ts';
 import { answerWithoutUpgrade, closeHttpServer, createHttpServer, listen } from '../http/server.ts';
 import { watchSockets } from '../http/sockets.ts';
@@ -17,11 +21,15 @@ import { openFilesMax } from '../system/open-files.ts';
 import { attachSyncServer } from '../transport/ws.ts';
 import type { Config, ListenConfig } from '../node/options.ts';
 import { UserTokens } from '../node/user-tokens.ts';
+import { consolePorts } from './console-port.ts';
 import type { Served, ServingParts } from './platform.ts';
 import type { Connection } from '../transport/contract.ts';
 
 /** The share of the limit of open files that peers may use. The rest is for the store, HTTP clients and refusals. */
 const PEERS_SHARE = 0.75;
+
+/** The limit on connections to the console's own port. A browser opens about six. */
+const CONSOLE_CONNECTIONS_MAX = 512;
 
 export interface ServingOptions {
   readonly where: ListenConfig;
@@ -40,22 +48,24 @@ export async function serve(
   const { engine } = node.subject();
   const meter = new HttpMeter();
   const invitations = dir === null || key === null ? undefined : new Invitations();
+  let consoleFiles: Promise<ConsoleFiles> | undefined;
   const api: Api = createApi(store, {
     logger,
     meter,
     spans: node.spans,
     metrics,
     cors,
-    files: dir === null ? undefined : await filesIn(dir, key !== null),
-    console: async () =>
-      new (await import('../http/console.ts')).ConsoleFiles(fileURLToPath(new URL('../console/', BUILD)), key !== null),
+    files: dir === null ? undefined : await filesIn(dir, key !== null, () => consolePorts.get(store)),
+    loadConsole: () => (consoleFiles ??= loadConsole(key !== null)),
     authority: key === null ? undefined : { key, isRevoked: (_, token) => isRevoked(engine, token) },
     userTokens: new UserTokens(node, key),
     leave,
     invitations,
     isRemoved: () => node.isRemoved,
   });
-  const server = createHttpServer(api, tls === null ? undefined : readCertificate(tls.cert, tls.key));
+  const certificate = tls === null ? undefined : readCertificate(tls.cert, tls.key);
+  const withConsole = { ...api, handle: api.handleWithConsole };
+  const server = createHttpServer(where.console === true ? withConsole : api, certificate);
   const sync = attachSyncServer(server, {
     accept,
     refusalOf: (request) => refusalOfUpgrade(request, { origins: cors, hasKey: key !== null }),
@@ -64,15 +74,49 @@ export async function serve(
     connectionsMax: Math.min(connectionsMax, Math.floor(PEERS_SHARE * openFilesMax())),
   });
   const listening = await listen(server, { host, port });
-  logger.info({ ...listening }, 'listening');
-  return { ...listening, meter, sync, invitations, close: () => closeHttpServer(server, api) };
+  const servers = [server];
+  const close = async (): Promise<void> => void (await Promise.all(servers.map((each) => closeHttpServer(each, api))));
+  if (where.console === true) consolePorts.set(store, listening.port);
+  if (typeof where.console === 'number') {
+    const own = consoleServer(withConsole, certificate);
+    try {
+      consolePorts.set(store, (await listen(own, { host, port: where.console })).port);
+    } catch (error) {
+      sync.close();
+      await close();
+      throw error;
+    }
+    servers.push(own);
+  }
+  logger.info({ ...listening, consolePort: consolePorts.get(store) }, 'listening');
+  return { ...listening, meter, sync, invitations, close };
+}
+
+/** Serves the console and the API, but no app and no peers. */
+function consoleServer(api: Api, certificate: Certificate | undefined): Server {
+  const server = createHttpServer(api, certificate, CONSOLE_CONNECTIONS_MAX / 2);
+  server.maxConnections = CONSOLE_CONNECTIONS_MAX;
+  const watch = watchSockets(api);
+  return server.on('upgrade', (request, socket, head) => {
+    if (!watch(request, socket, head)) answerWithoutUpgrade(server, request, socket, head);
+  });
 }
 
 /** The browser build of hearsay, which ships in the package with the other build output. */
 const BUILD = new URL(import.meta.url.endsWith('.ts') ? '../../dist/browser/' : '../../browser/', import.meta.url);
 
 /** Loads the file server on demand, so that nodes without a web app start faster. */
-async function filesIn(dir: string, hasKey: boolean): Promise<Files> {
+async function filesIn(dir: string, hasKey: boolean, consolePort: () => number | undefined): Promise<Files> {
   const { Files } = await import('../http/files.ts');
-  return new Files({ dir, buildDir: fileURLToPath(BUILD), isForAnyHost: hasKey });
+  // A redirect would invite bookmarks and `#token=` links to this origin, which the app controls.
+  const notFound = (path: string): string | undefined =>
+    /^\/ui\/?$/.test(path) && consolePort() !== undefined
+      ? `This port serves an app. The console is at /ui/ on port ${consolePort()}.`
+      : undefined;
+  return new Files({ dir, buildDir: fileURLToPath(BUILD), isForAnyHost: hasKey, notFound });
+}
+
+async function loadConsole(hasKey: boolean): Promise<ConsoleFiles> {
+  const { ConsoleFiles } = await import('../http/console.ts');
+  return new ConsoleFiles(fileURLToPath(new URL('../console/', BUILD)), hasKey);
 }

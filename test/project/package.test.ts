@@ -19,9 +19,12 @@ import { commit, copyTree, install, pack, type Packed, repository, run, tool } f
 import { headingsOf, linksOf, namedIn } from '../support/markdown.ts';
 
 const papers = ['CHANGELOG.md', 'CONTRIBUTING.md', 'LICENSE', 'README.md', 'package.json', 'src/browser/LICENSE'];
+const webConsole = ['index.html', 'console.js', 'console.css', 'icon.svg', 'licenses.txt'].map(
+  (name) => `dist/console/${name}`,
+);
 /** What may be in the package besides its papers: the compiled files, their sources, and what the documents lead to. */
 const contents =
-  /^(dist\/(crdts|src|bin)\/.+\.(js|js\.map|d\.ts)|dist\/browser\/.+\.js|(crdts|src|bin|examples)\/.+\.ts|examples\/(accounts|notes|shopping|todo)\/.+|docs\/.+\.md|ops\/.+)$/;
+  /^(dist\/(crdts|src|bin)\/.+\.(js|js\.map|d\.ts)|dist\/browser\/.+\.js|dist\/console\/.+|src\/console\/.+\.(css|html|svg)|(crdts|src|bin|examples)\/.+\.ts|examples\/(accounts|notes|shopping|todo)\/.+|docs\/.+\.md|ops\/.+)$/;
 
 /** Each one is somebody else's code in every user's process. */
 const runtimeDependencyCountMax = 8;
@@ -70,7 +73,7 @@ describe('the package', () => {
 
   test('holds everything that package.json points at', () => {
     const targets = [manifest.exports, manifest.bin].flatMap(pathsIn).map((path) => path.replace(/^\.\//, ''));
-    expect(packed.paths).toEqual(expect.arrayContaining([...papers, ...targets]));
+    expect(packed.paths).toEqual(expect.arrayContaining([...papers, ...webConsole, ...targets]));
   });
 
   test('has what its documents link to, down to the heading', () => {
@@ -167,7 +170,8 @@ assert.notEqual(Object.keys(crdts).length, 0);
 assert.notEqual(Object.keys(testing).length, 0);
 
 const dir = String(process.argv[2]);
-const store = await open({ dir });
+const store = await open({ dir, listen: { port: 0 } });
+assert.match(await (await fetch(store.address + '/ui/')).text(), /console.js/);
 await store.register('x').set(1);
 assert.equal(store.register('x').get(), 1);
 await store.counter('visits').add(1);

@@ -9,7 +9,7 @@ const RIGHTS = object(
     mode: oneOf(...TOKEN_MODES),
     prefixes: orNull(list(TEXT)),
     writable: orNull(list(TEXT)),
-    token: orNull(object({ id: TEXT, name: TEXT, expiresMs: orNull(NUMBER) })),
+    token: orNull(object({ id: TEXT, expiresMs: orNull(NUMBER) })),
   },
   { title: 'Rights', description: 'The key prefixes that the caller may read and write. Null means all keys.' },
 );
@@ -17,8 +17,8 @@ const RIGHTS = object(
 function rightsOf({ mode, prefixes, token }: Caller): object {
   if (token === null) return { mode, prefixes, writable: null, token };
   const writable = writableOf(token);
-  const { id, name, expiresMs } = token;
-  return { mode, prefixes, writable: writable.includes('') ? null : writable, token: { id, name, expiresMs } };
+  const { id, expiresMs } = token;
+  return { mode, prefixes, writable: writable.includes('') ? null : writable, token: { id, expiresMs } };
 }
 
 export const RIGHTS_ROUTE: Route = {

@@ -22,7 +22,9 @@ afterAll(() => rmSync(scratch, { recursive: true, force: true }));
 
 const newDir = (): string => mkdtempSync(join(scratch, 'data-'));
 
-async function start(...args: string[]): Promise<StartedNode & { introduction: { app?: string; keyFile: unknown } }> {
+async function start(
+  ...args: string[]
+): Promise<StartedNode & { introduction: { app?: string; console?: string | null; keyFile: unknown } }> {
   const node = await startNode(args);
   nodes.push(node);
   return node as Awaited<ReturnType<typeof start>>;
@@ -41,6 +43,13 @@ describe('start --serve', () => {
     const { introduction, port } = await start('--dir', newDir(), '--serve', app);
     expect(introduction).toMatchObject({ app: `http://${LAN_ADDRESS}:${port}/`, host: '0.0.0.0', isNewKey: true });
     expect(await (await fetch(introduction.app ?? '')).text()).toBe('the app');
+  });
+
+  test('gives the console its own port, unless it is off', async () => {
+    const { introduction, port } = await start('--dir', newDir(), '--serve', app, '--host', '127.0.0.1');
+    expect(new URL(introduction.console ?? '').port).not.toBe(String(port));
+    expect(await (await fetch(introduction.console ?? '')).text()).toContain('console.js');
+    expect((await start('--dir', newDir(), '--no-console')).introduction.console).toBeNull();
   });
 
   test('invites nobody where no terminal is, since a log may keep what is printed; with --qr it does', async () => {
@@ -81,6 +90,8 @@ describe('start --serve', () => {
 
   test.each([
     [['start', '--port', '0', '--dir', 'unused', '--qr'], '--qr requires --serve'],
+    [['start', '--dir', 'unused', '--console-port', '7717'], '--console-port must differ'],
+    [['start', '--dir', 'unused', '--console-port', '0', '--no-console'], 'cannot be used with'],
     [['invite', '--qr'], '--qr requires --app'],
     [['invite', '--app', '--dir', 'unused'], '--app needs a running node'],
   ])('%j makes no sense', async (args, text) => {
