@@ -1,0 +1,26 @@
+/** Chooses the addresses for an invitation. Another device must be able to reach them, so loopback is never one. */
+import type { Status } from '../../client/index.ts';
+
+const isOutside = ({ hostname }: URL): boolean =>
+  !/^((.*\.)?localhost|127(\.\d+){3}|0\.0\.0\.0|\[::1?\])$/.test(hostname);
+
+/**
+ * Returns the node's URLs, best first, each with a trailing slash. `api` is the URL that the console uses. It is known to
+ * work, but it does not lead to a served app, which has another origin.
+ */
+export function addressesOf(
+  { members, listening }: Pick<Status, 'members' | 'listening'>,
+  api: URL,
+  hasApp: boolean,
+): string[] {
+  const announced = (members.find(({ isSelf }) => isSelf)?.addresses ?? []).map((address) => new URL(address));
+  const urls = hasApp ? announced : [api, ...announced];
+  // A node in a container announces addresses that only its host can reach.
+  if (hasApp && listening !== null && !/^(localhost$|127\.|::1$)/.test(listening.host)) {
+    urls.push(new URL(`${api.protocol}//${api.hostname}:${listening.port}`));
+  }
+  const texts = urls
+    .filter(isOutside)
+    .map(({ origin, pathname }) => `${origin.replace(/^ws/, 'http')}${pathname.replace(/(\/v1\/sync|\/)$/, '')}/`);
+  return [...new Set(texts)];
+}

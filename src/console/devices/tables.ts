@@ -1,0 +1,175 @@
+/** The tables of connected leaves and listed tokens. Each shows one page, so thousands of rows cost no more than a few. */
+import type { VNode } from 'preact';
+import { useState } from 'preact/hooks';
+import type { ConnectedLeaf, ListedToken } from '../../client/index.ts';
+import { formatAgo, formatCount, formatTime, plural } from '../format.ts';
+import { html } from '../html.ts';
+import { usePoll } from '../poll.ts';
+import { useSession } from '../session.ts';
+import { Empty, ErrorNotice, Loading } from '../states.ts';
+
+const PAGE_ROWS = 25;
+
+/** A user, or one token. */
+export type Revocable = { readonly user: string } | { readonly id: string; readonly name: string };
+
+interface TableProps {
+  /** Changes when the page has changed a token, so that the table loads again. */
+  readonly version: number;
+  readonly onRevoke: (target: Revocable) => void;
+}
+
+export function Leaves({ version, onRevoke }: TableProps): VNode {
+  const { client } = useSession();
+  const [search, setSearch] = useState('');
+  // The cursor of each page after the first, up to the current one.
+  const [cursors, setCursors] = useState<readonly string[]>([]);
+  const after = cursors.at(-1);
+  const { data, error } = usePoll(
+    (signal) => client.leaves({ search: search || undefined, after, limit: PAGE_ROWS, signal }),
+    2_000,
+    [search, after, version],
+  );
+  const next = data?.next;
+  const rowOf = (leaf: ConnectedLeaf): VNode => {
+    const { link, name, address, token, sinceMs, state, eventsToSend, eventsToReceive } = leaf;
+    const target =
+      token && (token.user === null ? { id: token.id, name: token.name ?? token.id } : { user: token.user });
+    const lag = eventsToSend + eventsToReceive;
+    return html`<tr key=${link}>
+      <th scope="row"><bdi>${name}</bdi><div class="muted small">${address}</div></th>
+      <td data-label="Signed in">
+        ${target ? html`<span class="muted">${'user' in target ? 'User ' : 'Token '}</span><bdi>${labelOf(target)}</bdi>` : 'No token'}
+      </td>
+      <td data-label="Access">${accessOf(token?.mode ?? 'write', token?.prefixes ?? [''])}</td>
+      <td data-label="Connected" title=${formatTime(sinceMs)}>${formatAgo(sinceMs)}</td>
+      <td data-label="Lag">
+        <span class="badge ${state === 'equal' ? 'good' : 'info'}" title="${eventsToSend} to send, ${eventsToReceive} to receive">
+          ${state === 'equal' ? 'In sync' : lag > 0 ? plural(lag, 'event') : 'Syncing'}
+        </span>
+      </td>
+      <td>${target && revokeButton(target, onRevoke)}</td>
+    </tr>`;
+  };
+  return html`<${Listing}
+    title="Connected leaves"
+    columns=${['Name', 'Signed in as', 'Access', 'Connected', 'Lag']}
+    empty="Web pages and apps appear here while they sync with this node."
+    rows=${data?.items.map(rowOf)}
+    total=${data?.total}
+    error=${error}
+    search=${search}
+    onSearch=${(text: string) => {
+      setSearch(text);
+      setCursors([]);
+    }}
+    page=${cursors.length}
+    onPrevious=${() => setCursors(cursors.slice(0, -1))}
+    onNext=${next && (() => setCursors([...cursors, next]))}
+  />`;
+}
+
+export function Tokens({ version, onRevoke }: TableProps): VNode {
+  const { client, rights } = useSession();
+  const [search, setSearch] = useState('');
+  const [page, setPage] = useState(0);
+  const { data, error } = usePoll((signal) => client.tokens({ signal }), 5_000, [version]);
+  const matching = data
+    ?.filter(({ id, name, prefixes }) =>
+      [id, name, ...prefixes].some((text) => text.toLowerCase().includes(search.toLowerCase())),
+    )
+    .toSorted((a, b) => b.createdMs - a.createdMs);
+  const end = (page + 1) * PAGE_ROWS;
+  const rowOf = ({ id, name, mode, prefixes, createdMs, expiresMs, isRevoked }: ListedToken): VNode => {
+    const state = isRevoked ? 'Revoked' : expiresMs !== null && expiresMs <= Date.now() ? 'Expired' : 'Active';
+    return html`<tr key=${id}>
+      <th scope="row">
+        <bdi>${name}</bdi> ${id === rights.token?.id && html`<span class="badge info">This console</span>`}
+        <div class="muted small mono">${id}</div>
+      </th>
+      <td data-label="Access">${accessOf(mode, prefixes)}</td>
+      <td data-label="Created" title=${formatTime(createdMs)}>${formatAgo(createdMs)}</td>
+      <td data-label="Expires">${expiresMs === null ? 'Never' : formatTime(expiresMs)}</td>
+      <td data-label="State"><span class="badge ${{ Active: 'good', Revoked: 'bad', Expired: '' }[state]}">${state}</span></td>
+      <td>${state === 'Active' && revokeButton({ id, name }, onRevoke)}</td>
+    </tr>`;
+  };
+  return html`<${Listing}
+    title="Tokens"
+    columns=${['Name', 'Access', 'Created', 'Expires', 'State']}
+    empty="A token gives another device access. Tokens that an app issues to its users are not listed."
+    rows=${matching?.slice(end - PAGE_ROWS, end).map(rowOf)}
+    total=${matching?.length}
+    error=${error}
+    search=${search}
+    onSearch=${(text: string) => {
+      setSearch(text);
+      setPage(0);
+    }}
+    page=${page}
+    onPrevious=${() => setPage(page - 1)}
+    onNext=${end < (matching?.length ?? 0) && (() => setPage(page + 1))}
+  />`;
+}
+
+export const labelOf = (target: Revocable): string => ('user' in target ? target.user : target.name);
+
+const revokeButton = (target: Revocable, onRevoke: TableProps['onRevoke']): VNode =>
+  html`<button class="small danger" aria-label="Revoke ${labelOf(target)}" onClick=${() => onRevoke(target)}>Revoke</button>`;
+
+/** A token has up to 100 prefixes. The others are in a tooltip. */
+const PREFIXES_SHOWN = 3;
+
+function accessOf(mode: string, prefixes: readonly string[]): VNode {
+  const more = prefixes.length - PREFIXES_SHOWN;
+  return html`<span class="badge">${mode}</span>${' '}
+    ${prefixes.includes('') ? 'all keys' : prefixes.slice(0, PREFIXES_SHOWN).map((prefix) => html`<code>${prefix}</code>${' '}`)}
+    ${more > 0 && html`<span class="muted" title=${prefixes.join('\n')}>and ${more} more</span>`}`;
+}
+
+interface ListingProps {
+  readonly title: string;
+  readonly columns: readonly string[];
+  readonly empty: string;
+  /** Undefined while loading. */
+  readonly rows: readonly VNode[] | undefined;
+  readonly total: number | undefined;
+  readonly error: Error | undefined;
+  readonly search: string;
+  readonly onSearch: (text: string) => void;
+  /** Counts from 0. */
+  readonly page: number;
+  readonly onPrevious: () => void;
+  readonly onNext: (() => void) | false | null | undefined;
+}
+
+function Listing(props: ListingProps): VNode {
+  const { title, columns, empty, rows, total, error, search, onSearch, page, onPrevious, onNext } = props;
+  const content = (): VNode | null => {
+    if (rows === undefined) return error ? null : html`<${Loading} />`;
+    if (total === 0 && search === '') return html`<${Empty} title="No ${title.toLowerCase()}">${empty}<//>`;
+    if (rows.length === 0) return html`<${Empty} title=${total === 0 ? 'No matches' : 'Nothing on this page'} />`;
+    return html`<table class="table devices">
+      <thead><tr>${columns.map((name) => html`<th>${name}</th>`)}<th><span class="visually-hidden">Actions</span></th></tr></thead>
+      <tbody>${rows}</tbody>
+    </table>`;
+  };
+  // The buttons use aria-disabled, because a disabled button would lose the focus while the next page loads.
+  return html`<section class="card" aria-label=${title}>
+    <header>
+      <h2>${title} ${total !== undefined && html`<span class="badge">${formatCount(total)}</span>`}</h2>
+      <input type="search" placeholder="Filter" aria-label="Filter ${title.toLowerCase()}" value=${search}
+        onInput=${(event: Event) => onSearch((event.target as HTMLInputElement).value)} />
+    </header>
+    <${ErrorNotice} error=${error} />
+    <div>${content()}</div>
+    ${
+      (page > 0 || onNext) &&
+      html`<div class="row devices-pager">
+        <span class="muted grow">Page ${page + 1}</span>
+        <button class="small" aria-disabled=${page === 0} onClick=${page > 0 ? onPrevious : undefined}>Previous</button>
+        <button class="small" aria-disabled=${!onNext} onClick=${onNext || undefined}>Next</button>
+      </div>`
+    }
+  </section>`;
+}
