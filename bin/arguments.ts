@@ -50,7 +50,8 @@ function asText(source: string, { message }: SyntaxError): string {
   const text = source.trim();
   const bare = withoutComments(text);
   if (isLikeJson(bare)) {
-    const why = bare === text ? message.replace(/\s+/g, ' ') : 'it begins with a comment, and JSON has no comments.';
+    const start = text.startsWith('```') ? 'a Markdown code fence.' : 'a comment, and JSON has no comments.';
+    const why = bare === text ? message.replace(/\s+/g, ' ') : `it begins with ${start}`;
     note(`Treating the value as a string because it is not valid JSON: ${why}`);
     if (bare === text && !source.includes('"') && !/['“”\n]/.test(source))
       note('Did the shell remove the quotes? In PowerShell before 7.3, write each quote as \\".');
@@ -58,10 +59,10 @@ function asText(source: string, { message }: SyntaxError): string {
   return source;
 }
 
-/** Removes the comments at the start of trimmed text, in the styles of JavaScript and of shells. */
+/** Removes the comments at the start of trimmed text, in the styles of JavaScript and of shells, and code fences. */
 function withoutComments(text: string): string {
   for (let rest = text; ; ) {
-    const closer = rest.startsWith('/*') ? '*/' : /^(\/\/|#)/.test(rest) ? '\n' : undefined;
+    const closer = rest.startsWith('/*') ? '*/' : /^(\/\/|#|```)/.test(rest) ? '\n' : undefined;
     const end = closer === undefined ? -1 : rest.indexOf(closer, 1);
     if (closer === undefined || end < 0) return rest;
     rest = rest.slice(end + closer.length).trimStart();

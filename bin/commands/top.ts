@@ -7,10 +7,12 @@
  * It draws on the terminal's alternate screen and restores the main screen on exit, even after an error. With `--json`
  * it prints one line per sample instead.
  */
+import { setTimeout as sleep } from 'node:timers/promises';
 import type { Client, Member, Status } from '../../src/client/index.ts';
 import { EXIT, Failure, failureOf } from '../failure.ts';
 import { bytesText, countText, equalText, lagText, membershipText, phiText, secondsText, sentence } from '../format.ts';
 import { cutLine, isTerminal, oneLine, paint, printJson, table } from '../output.ts';
+import { shellSession } from '../shell/session.ts';
 import { sourceOf, type NodeOptions } from '../source.ts';
 import { clockTroubleOf, othersOf, problemsOf, syncText } from './status.ts';
 
@@ -125,7 +127,7 @@ async function printLooks(client: Client, first: Look, { interval, count }: Pace
     }));
     await printJson({ timeMs, node, name, sync, rates: ratesOf(before, look), members });
     if (--left <= 0) return;
-    await new Promise((resolve) => void setTimeout(resolve, interval));
+    await sleep(interval, undefined, { signal: shellSession()?.signal });
     before = look;
     look = await lookAt(client);
   }

@@ -48,6 +48,7 @@ const TAGGED: Readonly<Record<string, string>> = {
 
 function kindOf(value: Json): string {
   if (value === null) return 'null';
+  if (value === '') return 'an empty string';
   if (typeof value !== 'object') return `a ${typeof value}`;
   if (Array.isArray(value)) return 'a JSON array';
   return Object.entries(TAGGED).find(([tag]) => tag in value)?.[1] ?? 'a JSON object';

@@ -152,7 +152,6 @@ export function put(place: Place<Writes>, type: AskedType, body: Body): Writes {
 }
 
 function adviceForPut(type: AskedType): string {
-  if (type === 'map') return 'PUT each field separately: replace type=map with field=NAME in the URL.';
   if (type === 'counter') return 'POST an operation, such as {"op": "add", "amount": 1}.';
   return `POST an operation, such as {"op": "${type === 'list' ? 'insert' : 'add'}", "value": …}.`;
 }

@@ -122,6 +122,9 @@ const encodePart = (text: string): string => encodeURIComponent(/^(\.{0,2}|~.*)$
 /** What HTTP lets a header have. */
 const headerText = (text: string): string => text.replaceAll(/[^\u0021-\u007e]/g, '_').slice(0, 200);
 
+/** With `raw`, a body is any value, and the schemas of the envelopes do not apply. */
+const isRaw = ({ query }: Sent): boolean => query.some(([name, value]) => name === 'raw' && value === 'true');
+
 /** Makes a request one that the document does not allow. */
 function broken(request: Sent): fc.Arbitrary<Sent> {
   const { query, headers, body } = request;
@@ -168,7 +171,7 @@ function broken(request: Sent): fc.Arbitrary<Sent> {
     );
   }
   const schema = operation.requestBody?.content['application/json']?.schema as JsonSchema | undefined;
-  if (schema !== undefined && body !== undefined) {
+  if (schema !== undefined && body !== undefined && !isRaw(request)) {
     const json = JSON.parse(body) as Record<string, unknown>;
     const fields = Object.entries((schema['properties'] ?? {}) as Record<string, JsonSchema>);
     const properties = fields.map(([name, each]) => [name, resolved(each, components)] as const);
@@ -283,7 +286,7 @@ test('every answer is one that the document has, and no request harms the node',
         else expect(type).toBe('application/problem+json');
         const json = type.endsWith('json') ? (JSON.parse(text) as { code?: string }) : undefined;
         if (status >= 400) expect(explained).toContain(`\`${json?.code}\``);
-        if (json === undefined) return;
+        if (json === undefined || (status === 200 && request.method === 'GET' && isRaw(request))) return;
         if (status === 405) expect(json.code).toBe('MethodNotAllowed');
         else expect(contract.mismatchOf(operation, { status, type, json })).toBeUndefined();
       }),

@@ -16,8 +16,12 @@ beforeEach(async () => {
 const ask = (path: string, init?: RequestInit): Promise<Response> =>
   fetch(`http://127.0.0.1:${store.port}/v1/${path}`, init);
 const read = async (path: string, init?: RequestInit): Promise<unknown> => (await ask(path, init)).json();
-const put = (path: string, body: string | Buffer, type = 'application/json', headers = {}): Promise<unknown> =>
-  read(path, { method: 'PUT', body, headers: { 'content-type': type, ...headers } });
+const put = (
+  path: string,
+  body: string | Buffer<ArrayBuffer>,
+  type = 'application/json',
+  headers = {},
+): Promise<unknown> => read(path, { method: 'PUT', body, headers: { 'content-type': type, ...headers } });
 const withPrefix = async (prefix: string): Promise<RequestInit> => {
   const token = await store.createToken({ name: 'some', mode: 'read', prefixes: [prefix], expiresMs: null });
   return { headers: { authorization: `Bearer ${token}` } };

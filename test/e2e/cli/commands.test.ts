@@ -117,12 +117,18 @@ describe('commands against a node', () => {
       input: '{"from":"stdin"}\n',
     });
     expect(code).toBe(0);
-    expect(await output('get', 'piped')).toBe('{"from":"stdin"}\n');
+    expect(await hearsay('get', 'piped')).toMatchObject({
+      out: '{"from":"stdin"}\n',
+      err: expect.stringMatching(/^The value expires in \d+ min\.\n$/),
+    });
   });
 
   test('set reads what Windows saves and pipes', async () => {
     for (const input of [Buffer.from('\ufeff{"a":"ü"}\r\n'), Buffer.from('\ufeff{"a":"ü"}\r\n', 'utf16le')]) {
-      expect(await run(['set', 'piped', '-', '--url', node.url], { input })).toMatchObject({ code: 0, err: '' });
+      expect(await run(['set', 'piped', '-', '--url', node.url], { input })).toMatchObject({
+        code: 0,
+        err: 'Stored a JSON object.\n',
+      });
       expect(await output('get', 'piped')).toBe('{"a":"ü"}\n');
     }
     const unmarked = await run(['set', 'piped', '-', '--url', node.url], { input: Buffer.from('"tea"', 'utf16le') });
@@ -166,7 +172,10 @@ describe('commands against a node', () => {
       err: expect.stringMatching(/^Treating the value as a string.*\n.*PowerShell/),
     });
     const comma = await run(['set', 'x', '-', '--url', node.url], { input: '{\n "a": 1,\n}\n' });
-    expect(comma).toMatchObject({ code: 0, err: expect.stringMatching(/^Treating the value as a string[^\n]*\n$/) });
+    expect(comma).toMatchObject({
+      code: 0,
+      err: expect.stringMatching(/^Treating the value as a string[^\n]*\nStored a string\.\n$/),
+    });
     for (const text of ['{name}', '[done]', '(a: b)']) await output('set', 'x', text);
     await output('set', 'x', '{theme:dark}', '--string');
   });
@@ -233,7 +242,7 @@ describe('commands against a node', () => {
     expect(await output('get', 'dark', '--type', 'flag')).toBe('false\n');
     expect(await hearsay('get', 'dark')).toMatchObject({ code: 1, err: expect.stringContaining('A disabled flag') });
     await output('enable', 'dark', '--ttl', '10m', '--type', 'flag-disable-wins');
-    expect(await output('get', 'dark')).toBe('true\n');
+    expect(await hearsay('get', 'dark')).toMatchObject({ out: 'true\n', err: expect.stringContaining('expires in') });
   });
 
   test('fields of maps, also with names that no URL likes', async () => {
@@ -481,8 +490,9 @@ describe('help', () => {
       command.configureOutput({ writeOut: (text) => void (help += text), getOutHelpWidth: () => 80 }).outputHelp();
       if (names.length === 1) expect(out).toContain(`  ${names[0]} `);
       expect(help, names.join(' ')).toContain('Examples:');
-      // What only holds others, and what prints a script, has nothing to say in JSON.
-      if (command.commands.length === 0 && command.name() !== 'completion') expect(help).toContain('--json');
+      // What only holds others, and what prints a script, has nothing to say in JSON. In the shell, each line has its own --json.
+      if (command.commands.length === 0 && !['completion', 'shell'].includes(command.name()))
+        expect(help).toContain('--json');
       expect(Math.max(...help.split('\n').map((line) => line.length)), names.join(' ')).toBeLessThanOrEqual(80);
     }
   });

@@ -85,6 +85,7 @@ test('a shell on a directory reads it, and does not write to the default node', 
 test.each([
   ['{"a":1}\n', /^Stored a JSON object\.\n$/],
   ['// settings\n/* more */ {"a":1}\n', /begins with a comment.*\nStored a string\.\n$/],
+  ['```json\n{"a":1}\n```\n', /begins with a Markdown code fence.*\nStored a string\.\n$/],
 ])('set says how it stored the piped input %j', async (input, err) => {
   const outcome = await run(['set', 'k', '-', '--url', String(store.port)], { input });
   expect(outcome).toMatchObject({ code: 0, out: '', err: expect.stringMatching(err) });
