@@ -93,7 +93,6 @@ export {
   type SyncedOptions,
   type TokenOptions,
 } from './store/store.ts';
-export { consolePortOf } from './store/console-port.ts';
 export { open } from './store/open.ts';
 export type { LeafStatus } from './store/standing.ts';
 export type { Session, View, WriteOptions } from './store/view.ts';

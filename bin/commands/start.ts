@@ -10,7 +10,7 @@
  */
 import { existsSync, statSync } from 'node:fs';
 import { resolve } from 'node:path';
-import { consolePortOf, open, type OpenOptions, type Sighting, type Store } from '../../src/index.ts';
+import { open, type OpenOptions, type Sighting, type Store } from '../../src/index.ts';
 import { PORT_DEFAULT } from '../arguments.ts';
 import { parseNodeUrl } from '../client.ts';
 import { harmless } from '../controls.ts';
@@ -232,9 +232,9 @@ const urlsOf = (store: Store, { host, tlsCert }: Settings): string[] =>
 
 /** Returns the console's URL at the node's first address, or null if the console is off. */
 function consoleUrl(store: Store, options: Settings): string | null {
-  const port = consolePortOf(store);
+  const port = store.consolePort;
   const [host = options.host] = reachableHosts(options.host);
-  return port === null ? null : `${urlOf(host, port, options.tlsCert !== undefined)}/ui/`;
+  return port === undefined ? null : `${urlOf(host, port, options.tlsCert !== undefined)}/ui/`;
 }
 
 /** Returns the app's URL, based on the first `--address` or else on the node's first address. */

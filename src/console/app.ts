@@ -62,7 +62,8 @@ export function App(): VNode {
         const problem = problemOf(thrown as Error);
         if (problem === undefined || signal.aborted) throw thrown;
         saveToken(undefined);
-        return void setRefused({ attempt, problem });
+        setRefused({ attempt, problem });
+        return undefined;
       }
     },
     CHECK_MS,

@@ -174,7 +174,7 @@ export interface ListenOptions {
   readonly serve?: string | undefined;
   /**
    * Serves the web console at `/ui/` (docs/guides/CONSOLE.md). `{ port }` gives it a port of its own. With `serve` it
-   * always has one, by default a free one, which `consolePortOf` reports. Default: true.
+   * always has one, by default a free one, which `Store.consolePort` reports. Default: true.
    */
   readonly console?: boolean | { readonly port: number } | undefined;
   /** Paths of a PEM certificate and its private key. The port then accepts only https and wss. */

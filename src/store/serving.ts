@@ -21,7 +21,6 @@ import { openFilesMax } from '../system/open-files.ts';
 import { attachSyncServer } from '../transport/ws.ts';
 import type { Config, ListenConfig } from '../node/options.ts';
 import { UserTokens } from '../node/user-tokens.ts';
-import { consolePorts } from './console-port.ts';
 import type { Served, ServingParts } from './platform.ts';
 import type { Connection } from '../transport/contract.ts';
 
@@ -48,6 +47,7 @@ export async function serve(
   const { engine } = node.subject();
   const meter = new HttpMeter();
   const invitations = dir === null || key === null ? undefined : new Invitations();
+  let consolePort: number | undefined;
   let consoleFiles: Promise<ConsoleFiles> | undefined;
   const api: Api = createApi(store, {
     logger,
@@ -55,7 +55,7 @@ export async function serve(
     spans: node.spans,
     metrics,
     cors,
-    files: dir === null ? undefined : await filesIn(dir, key !== null, () => consolePorts.get(store)),
+    files: dir === null ? undefined : await filesIn(dir, key !== null, () => consolePort),
     loadConsole: () => (consoleFiles ??= loadConsole(key !== null)),
     authority: key === null ? undefined : { key, isRevoked: (_, token) => isRevoked(engine, token) },
     userTokens: new UserTokens(node, key),
@@ -76,11 +76,11 @@ export async function serve(
   const listening = await listen(server, { host, port });
   const servers = [server];
   const close = async (): Promise<void> => void (await Promise.all(servers.map((each) => closeHttpServer(each, api))));
-  if (where.console === true) consolePorts.set(store, listening.port);
+  if (where.console === true) consolePort = listening.port;
   if (typeof where.console === 'number') {
     const own = consoleServer(withConsole, certificate);
     try {
-      consolePorts.set(store, (await listen(own, { host, port: where.console })).port);
+      consolePort = (await listen(own, { host, port: where.console })).port;
     } catch (error) {
       sync.close();
       await close();
@@ -88,7 +88,8 @@ export async function serve(
     }
     servers.push(own);
   }
-  logger.info({ ...listening, consolePort: consolePorts.get(store) }, 'listening');
+  Object.defineProperty(store, 'consolePort', { value: consolePort });
+  logger.info({ ...listening, consolePort }, 'listening');
   return { ...listening, meter, sync, invitations, close };
 }
 

@@ -5,7 +5,7 @@ import { gzipSync } from 'node:zlib';
 import { describe, expect, test } from 'vitest';
 import { WebSocket } from 'ws';
 import { Client, type SocketClass } from '../../src/client/index.ts';
-import { consolePortOf, generateKey, type ListenOptions } from '../../src/index.ts';
+import { generateKey, type ListenOptions } from '../../src/index.ts';
 import { ask, occupyPort } from '../support/http-fake.ts';
 import { afterEachTidy, later, openStore, temporaryDir } from '../support/stores.ts';
 
@@ -16,7 +16,7 @@ const UNKNOWN = { status: 404, json: { code: 'RouteUnknown' } };
 
 async function start(listen: Partial<ListenOptions> = {}) {
   const store = await openStore({ storage: 'memory', key: generateKey(), alone: true, listen: { port: 0, ...listen } });
-  return { store, port: store.port as number, consolePort: consolePortOf(store) as number };
+  return { store, port: store.port as number, consolePort: store.consolePort as number };
 }
 
 function app(): string {
@@ -62,7 +62,7 @@ describe('without an app', () => {
 
   test('console: false turns it off', async () => {
     const { port, consolePort } = await start({ console: false });
-    expect(consolePort).toBeNull();
+    expect(consolePort).toBeUndefined();
     for (const path of ['/', '/ui/']) expect(await ask(port, path, BROWSER)).toMatchObject(UNKNOWN);
   });
 });

@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import type { Page } from 'playwright-core';
 import { describe, expect, test } from 'vitest';
 import { Client } from '../../../src/client/index.ts';
-import { consolePortOf, generateKey, type Store } from '../../../src/index.ts';
+import { generateKey, type Store } from '../../../src/index.ts';
 import { consoleBrowser, hasChromium, openNode, PHONE, urlOf } from '../../support/console.ts';
 import { startProxy } from '../../support/proxy.ts';
 import { later, temporaryDir } from '../../support/stores.ts';
@@ -103,7 +103,7 @@ describe.skipIf(!hasChromium)('the console', () => {
     );
     const node = await openNode({ key: generateKey(), alone: true, listen: { port: 0, serve } });
     const token = await node.createToken({ name: 'console', mode: 'admin' });
-    const consoleUrl = `http://127.0.0.1:${consolePortOf(node)}/ui/`;
+    const consoleUrl = `http://127.0.0.1:${node.consolePort}/ui/`;
     const app = await browser.open(`${urlOf(node)}/`, { expected: /Failed to load resource|CORS|frame-ancestors/ });
     await app.evaluate(async () => {
       const controlled = new Promise((resolve) =>
