@@ -262,6 +262,8 @@ export interface ConnectedLeaf {
     readonly user: string | null;
     readonly mode: TokenMode;
     readonly prefixes: readonly string[];
+    /** The prefixes that may also be written. */
+    readonly writable: readonly string[];
   } | null;
 }
 

@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
-import { Client } from '../../src/client/index.ts';
+import { Client, type Finding, type LeafPage } from '../../src/client/index.ts';
 import { createApi } from '../../src/http/api.ts';
 import { OWNER } from '../../src/http/callers.ts';
 import { Downloads } from '../../src/http/downloads.ts';
@@ -40,12 +40,12 @@ const linkOf = (link: number) =>
 const CROWD = Array.from({ length: 5_000 }, (_, i) => linkOf(i + 1));
 
 /** Returns an API whose store reports 5,000 leaves. */
-function crowdedApi(): (url: string) => Promise<any> {
+function crowdedApi<Json>(): (url: string) => Promise<Json> {
   const crowded = { tokens: () => [], status: () => ({ ...store.status(), links: CROWD }) } as unknown as Store;
   const arrival = { sinceMs: 1, address: '127.0.0.1:1', grant: null };
   setRunningNode(crowded, { links: () => CROWD, arrivalOf: () => arrival, isRevoked: () => false });
   const api = createApi(crowded);
-  return async (url) => ((await api.ask({ url })).answer as { json: unknown }).json;
+  return async (url) => ((await api.ask({ url })).answer as { json: Json }).json;
 }
 
 describe('GET /v1/doctor', () => {
@@ -58,8 +58,8 @@ describe('GET /v1/doctor', () => {
   });
 
   test('lists 50 findings of one check and counts the rest', async () => {
-    const { items, omitted } = await crowdedApi()('/v1/doctor');
-    expect(items.filter(({ check }: { check: string }) => check === 'node')).toHaveLength(50);
+    const { items, omitted } = await crowdedApi<{ items: Finding[]; omitted: number }>()('/v1/doctor');
+    expect(items.filter(({ check }) => check === 'node')).toHaveLength(50);
     expect(items.at(-1)).toMatchObject({ check: 'clocks', state: 'bad' });
     expect(omitted).toBe(4_951);
   });
@@ -76,7 +76,14 @@ describe('GET /v1/leaves', () => {
     await vi.waitFor(async () => expect((await client.leaves()).total).toBe(2), 10_000);
     const [first] = (await client.leaves({ search: 'KIOSK' })).items;
     expect(first).toMatchObject({ name: one.status().name, address: expect.stringContaining('127.0.0.1') });
-    expect(first?.token).toEqual({ id: listed.id, name: 'kiosk', user: null, mode: 'read', prefixes: ['menu/'] });
+    expect(first?.token).toEqual({
+      id: listed.id,
+      name: 'kiosk',
+      user: null,
+      mode: 'read',
+      prefixes: ['menu/'],
+      writable: [],
+    });
     expect(first?.sinceMs).toBeGreaterThanOrEqual(beforeMs);
     expect((await client.leaves({ search: 'u1/' })).items).toMatchObject([{ name: 'two', token: { user: 'u1' } }]);
     await two.close();
@@ -84,12 +91,12 @@ describe('GET /v1/leaves', () => {
   });
 
   test('pages through 5,000 leaves and searches all of them', async () => {
-    const ask = crowdedApi();
+    const ask = crowdedApi<LeafPage>();
     const seen: number[] = [];
     for (let after: string | null = '0'; after !== null; ) {
-      const page = await ask(`/v1/leaves?limit=1000&after=${after}`);
+      const page: LeafPage = await ask(`/v1/leaves?limit=1000&after=${after}`);
       expect(page.total).toBe(5_000);
-      seen.push(...page.items.map(({ link }: { link: number }) => link));
+      seen.push(...page.items.map(({ link }) => link));
       after = page.next;
     }
     expect(seen).toEqual(CROWD.map(({ link }) => link));

@@ -1,11 +1,14 @@
 /** Shows a secret that the user takes to another device: as text to copy, or as a QR code. */
 import type { VNode } from 'preact';
-import { useRef, useState } from 'preact/hooks';
+import { useEffect, useRef, useState } from 'preact/hooks';
 import { encode } from 'uqr';
 import { html } from '../html.ts';
 
 export function Copyable({ label, text }: { readonly label: string; readonly text: string }): VNode {
   const field = useRef<HTMLInputElement>(null);
+  const button = useRef<HTMLButtonElement>(null);
+  // This replaces the form that had the focus.
+  useEffect(() => button.current?.focus(), []);
   const [result, setResult] = useState<{ readonly text: string; readonly isCopied: boolean }>();
   const copy = async (): Promise<void> => {
     field.current?.select();
@@ -23,7 +26,7 @@ export function Copyable({ label, text }: { readonly label: string; readonly tex
   return html`<div>
     <div class="row">
       <input class="grow mono" readonly aria-label=${label} value=${text} ref=${field} />
-      <button type="button" autofocus onClick=${copy}>Copy</button>
+      <button type="button" ref=${button} onClick=${copy}>Copy</button>
     </div>
     <p class="muted small" role="status">${note}</p>
   </div>`;

@@ -41,7 +41,7 @@ export function Leaves({ version, onRevoke }: TableProps): VNode {
       <td data-label="Signed in">
         ${target ? html`<span class="muted">${'user' in target ? 'User ' : 'Token '}</span><bdi>${labelOf(target)}</bdi>` : 'No token'}
       </td>
-      <td data-label="Access">${accessOf(token?.mode ?? 'write', token?.prefixes ?? [''])}</td>
+      <td data-label="Access">${rightsOf(token)}</td>
       <td data-label="Connected" title=${formatTime(sinceMs)}>${formatAgo(sinceMs)}</td>
       <td data-label="Lag">
         <span class="badge ${state === 'equal' ? 'good' : 'info'}" title="${eventsToSend} to send, ${eventsToReceive} to receive">
@@ -116,6 +116,13 @@ export const labelOf = (target: Revocable): string => ('user' in target ? target
 
 const revokeButton = (target: Revocable, onRevoke: TableProps['onRevoke']): VNode =>
   html`<button class="small danger" aria-label="Revoke ${labelOf(target)}" onClick=${() => onRevoke(target)}>Revoke</button>`;
+
+/** A user token may write some of its prefixes and only read the others. Without a token, a leaf may write everything. */
+function rightsOf(token: ConnectedLeaf['token']): VNode[] {
+  const { prefixes, writable } = token ?? { prefixes: [''], writable: [''] };
+  const rights = { write: writable, read: prefixes.filter((prefix) => !writable.includes(prefix)) };
+  return Object.entries(rights).flatMap(([mode, covered]) => (covered.length > 0 ? [accessOf(mode, covered)] : []));
+}
 
 /** A token has up to 100 prefixes. The others are in a tooltip. */
 const PREFIXES_SHOWN = 3;

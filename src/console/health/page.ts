@@ -87,7 +87,7 @@ function Charts(): VNode {
   };
   return html`<${ErrorNotice} error=${(error as { code?: string } | undefined)?.code === 'Unreachable' ? null : error} />
     <div class="grid">
-      ${card('Writes', 'per second', formatRate, { Local: 'writesPerS', 'From peers': 'receivedPerS' }, 'Measuring…')}
+      ${card('Writes', 'per second', formatRate, { Local: 'writesPerS', Peers: 'receivedPerS' }, 'Measuring…')}
       ${card('Write latency', 'until durable, over 30 s', formatDuration, { Median: 'medianMs', p99: 'p99Ms' }, 'No writes to measure')}
       ${card('Disk', typeof freeBytes === 'number' ? `${formatBytes(freeBytes)} free` : '', formatBytes, { Store: 'storedBytes' }, 'The store is in memory')}
     </div>`;

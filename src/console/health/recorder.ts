@@ -1,12 +1,15 @@
 /** Scrapes `/metrics` from the first visit to the Health page on, so that the charts also cover time on other pages. */
 import { useEffect, useState } from 'preact/hooks';
 import type { Client, ClientError } from '../../client/index.ts';
+import { savedToken } from '../token.ts';
 import { History, type Point, sampleOf } from './samples.ts';
 
 const SCRAPE_MS = 2_000;
 
 interface Recording {
   readonly client: Client;
+  /** The saved token when the recording began. */
+  readonly token: string | undefined;
   readonly history: History;
   error?: Error | undefined;
   changed?: (() => void) | undefined;
@@ -17,7 +20,7 @@ let current: Recording | undefined;
 export function useHistory(client: Client): { readonly points: readonly Point[]; readonly error: Error | undefined } {
   const [, setCount] = useState(0);
   if (current?.client !== client) {
-    current = { client, history: new History() };
+    current = { client, token: savedToken(), history: new History() };
     void record(current);
   }
   const recording = current;
@@ -29,9 +32,9 @@ export function useHistory(client: Client): { readonly points: readonly Point[];
   return { points: recording.history.points, error: recording.error };
 }
 
-/** Ends when the token is rejected, or when another client replaces this one. A hidden tab sends no requests. */
+/** Ends when the user signs out, the token is rejected or the client is replaced. A hidden tab sends no requests. */
 async function record(recording: Recording): Promise<void> {
-  if (recording !== current) return;
+  if (recording !== current || recording.token !== savedToken()) return;
   let text = '';
   try {
     if (!document.hidden) text = await recording.client.metrics();

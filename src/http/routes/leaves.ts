@@ -1,4 +1,5 @@
 /** The route that lists connected leaves. A member may have thousands, so the node does the searching and paging. */
+import { writableOf } from '../../cluster/grants.ts';
 import { runningNodeOf } from '../running-node.ts';
 import { type Answer, type Call, json, type Route } from '../route.ts';
 import { COUNT, ID, integer, list, NUMBER, object, oneOf, orNull, TEXT } from '../schema.ts';
@@ -23,6 +24,7 @@ const LEAF = object(
         user: orNull(TEXT),
         mode: oneOf('read', 'write', 'admin'),
         prefixes: list(TEXT),
+        writable: list(TEXT),
       }),
     ),
   },
@@ -70,6 +72,7 @@ function listLeaves({ store, query }: Call): Answer {
         user: grant.user ?? null,
         mode: grant.mode,
         prefixes: grant.prefixes,
+        writable: writableOf(grant),
       };
       const texts = [name, node, address, token?.id, token?.name, token?.user, ...(token?.prefixes ?? [])];
       if (!texts.some((text) => text?.toLowerCase().includes(search))) return [];

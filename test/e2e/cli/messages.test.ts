@@ -8,7 +8,7 @@ import { problemsOf, statusLines, syncText } from '../../../bin/commands/status.
 import { View } from '../../../bin/commands/top.ts';
 import { Client, type Link, type Status } from '../../../src/client/index.ts';
 import { diagnose } from '../../../src/http/diagnosis.ts';
-import { generateKey } from '../../../src/index.ts';
+import { generateKey, open } from '../../../src/index.ts';
 import { run, type StartedNode, startNode } from '../../support/cli-process.ts';
 
 const env = { HEARSAY_KEY: generateKey().text() };
@@ -122,4 +122,20 @@ test.each([
   expect(problemsOf(status)).toEqual([`The wall clock of bob is ${text} ahead of this node's.`]);
   const findings = diagnose({ status, disk: null, openFilesMax: null });
   expect(findings.find(({ check }) => check === 'clocks')?.text).toContain(`up to ${text} apart`);
+});
+
+test('doctor prints the findings of GET /v1/doctor', async () => {
+  await using node = await open({ storage: 'memory', key: generateKey(), listen: { port: 0 }, alone: true });
+  await using stranger = await open({ storage: 'memory', key: generateKey(), listen: { port: 0 }, alone: true });
+  node.join(stranger.address ?? '');
+  await vi.waitFor(() => expect(node.status().peers.targets[0]?.refusal).toBeTypeOf('string'), 10_000);
+  const { items } = await new Client(node.address ?? '').doctor();
+  const { code, out } = await run(['doctor', '--json', '--url', node.address ?? '']);
+  const printed = out
+    .trim()
+    .split('\n')
+    .map((line) => JSON.parse(line) as unknown);
+  expect(items.filter(({ state }) => state === 'bad')).toHaveLength(1);
+  expect(printed).toEqual(expect.arrayContaining(items.filter(({ check }) => check !== 'open files')));
+  expect(code).toBe(1);
 });
