@@ -22,7 +22,7 @@ test.each([
 });
 
 test('escaped text is one word again, inside any quote', () => {
-  const text = fc.string({ unit: fc.constantFrom(...' "\'\\#|;$aü'), minLength: 1 });
+  const text = fc.string({ unit: fc.constantFrom(...' "\'\\#|;$aü'.split('')), minLength: 1 });
   const property = fc.property(text, fc.constantFrom('' as const, "'" as const, '"' as const), (word, quote) => {
     const line = parseLine(quote + escaped(word, quote) + quote);
     expect([line.words, line.operator, isUnfinished(line)]).toEqual([[word], undefined, false]);
