@@ -103,7 +103,10 @@ function foundIn(
     budget.spend(entry.body.length + 1);
     values.push(payloadOf(type, entry));
   }
-  const dots = versions.map((entry) => namedDot(subject, entry));
+  const dots = versions.map((entry) => ({
+    ...namedDot(subject, entry),
+    ...(entry.expires !== 0 && { expiresMs: entry.expires }),
+  }));
   return { ...placeOf(path), bytes, versions: versions.length, values, dots };
 }
 

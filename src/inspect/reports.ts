@@ -300,7 +300,7 @@ export interface FoundRecord extends RecordPlace {
   /** For `conflicts`: the total number of concurrent values. */
   readonly versions?: number;
   /** For `conflicts`: the dot of each concurrent value, in the order of `values`. */
-  readonly dots?: readonly NamedDot[];
+  readonly dots?: readonly (NamedDot & { readonly expiresMs?: number })[];
   readonly expiresMs?: number;
   /** Set if the record is corrupt, so that it is unknown whether it matches. */
   readonly isDamaged?: true;

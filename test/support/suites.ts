@@ -26,7 +26,9 @@ export const LONG: readonly string[] = files(`
   e2e/browser/accounts e2e/browser/apps e2e/browser/react
   e2e/browser/console-devices
   e2e/browser/console-health
+  e2e/browser/console-data
   e2e/browser/console-shell
+  e2e/browser/console-why
 `);
 
 /**

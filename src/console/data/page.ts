@@ -1,9 +1,68 @@
-/** The Data page. */
+/** The Data page: the keys under a prefix, beside the open value. The URL holds both. */
 import type { VNode } from 'preact';
+import { useEffect, useRef, useState } from 'preact/hooks';
+import type { Page } from '../../client/index.ts';
 import { html } from '../html.ts';
-import type { PageProps } from '../router.ts';
-import { PageHeader } from '../states.ts';
+import { hrefOf, navigate, type PageProps, routeOf } from '../router.ts';
+import { useSession } from '../session.ts';
+import { Empty, PageHeader } from '../states.ts';
+import { Detail } from './detail.ts';
+import { CreateDialog, typedIn } from './forms.ts';
+import { type Listed, Paged, rowsOf } from './listing.ts';
+import { useWatch } from './live.ts';
+import type { Listing } from './paging.ts';
+import { Prefixes } from './prefixes.ts';
+import { paramsOf, type Place, placeOf } from './place.ts';
+import { byName } from './text.ts';
 
-export function DataPage(_: PageProps): VNode {
-  return html`<${PageHeader} title="Data" />`;
+type Key = Listed & { readonly key: string };
+
+export function DataPage({ params }: PageProps): VNode {
+  const { client, rights, canWrite } = useSession();
+  const [isCreating, setCreating] = useState(false);
+  const place = placeOf(params);
+  // One watch serves the list and the open value, so the prefix must cover its key.
+  const covers = (prefix: string): boolean => place?.key.startsWith(prefix) ?? true;
+  const prefix = [params['prefix'] ?? [], rights.prefixes ?? ''].flat().find(covers) ?? place?.key ?? '';
+  const changes = useWatch(client, prefix);
+
+  const input = useRef<HTMLInputElement>(null);
+  useEffect(() => {
+    // While the user types, the URL can be a keystroke ahead of this render.
+    if (input.current && routeOf(location.hash).params['prefix'] === params['prefix']) input.current.value = prefix;
+  }, [prefix]);
+
+  const hrefTo = (to: Place): string => hrefOf('data', { prefix: prefix || undefined, ...paramsOf(to) });
+  const listing = (signal: AbortSignal): Listing<Key> => ({
+    read: async (query) =>
+      (await client.request<Page<Key>>('GET', '/v1/keys', { query: { ...query, prefix, values: true }, signal })).json,
+    cursorOf: ({ key }) => key,
+    order: (a, b) => byName(a.key, b.key),
+  });
+  const row = ({ key, ...item }: Key): VNode[] =>
+    rowsOf(
+      key,
+      item,
+      (type) => hrefTo({ key, fields: [], type }),
+      key === place?.key && place.fields.length === 0 ? place.type : undefined,
+    );
+  const empty = html`<${Empty} title=${prefix === '' ? 'No keys yet' : 'No keys begin with this prefix'}>
+    Keys appear here as soon as they are written.<//>`;
+
+  return html`<${PageHeader} title="Data" lead="The keys on this node. Values update as they change.">
+      ${canWrite() ? html`<button class="primary" onClick=${() => setCreating(true)}>New key</button>` : html`<span class="muted">Your token cannot write.</span>`}
+    <//>
+    <div class="data-panes">
+      <section class="card stack data-keys" aria-label="Browse">
+        <input ref=${input} type="search" aria-label="Key prefix" placeholder="Filter by key prefix" autocapitalize="off" spellcheck=${false}
+          onInput=${(event: Event) => navigate('data', { prefix: typedIn(event) }, { isReplacing: true })} />
+        <${Prefixes} page="data" />
+        <${Paged} key=${prefix} label="Keys" changes=${changes} listing=${listing} row=${row} empty=${empty} />
+      </section>
+      ${place && html`<${Detail} key=${hrefTo(place)} place=${place} prefix=${prefix} changes=${changes} />`}
+    </div>
+    ${
+      isCreating &&
+      html`<${CreateDialog} prefix=${prefix} onCreated=${(made: Place) => location.assign(hrefTo(made))} onClose=${() => setCreating(false)} />`
+    }`;
 }

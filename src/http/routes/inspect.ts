@@ -208,7 +208,7 @@ const FOUND = object(
         bytes: COUNT,
         'values?': list(VALUE),
         'versions?': COUNT,
-        'dots?': list(object(NAMED_DOT)),
+        'dots?': list(object({ ...NAMED_DOT, 'expiresMs?': TIME })),
         'expiresMs?': TIME,
         'isDamaged?': BOOLEAN,
       }),

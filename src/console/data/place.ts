@@ -1,0 +1,64 @@
+/** The location of a value, its form in the URL, and the requests that address it. */
+import { isListField } from '../../../crdts/list-fields.ts';
+import { type Client, keySegment, type SendOptions, type TypeName, type Value } from '../../client/index.ts';
+import type { Params } from '../router.ts';
+
+/** The types of the HTTP API, which include lists and documents. */
+export type Type = TypeName | 'list' | 'document';
+
+export const TYPE_LABELS: Readonly<Record<Type, string>> = {
+  register: 'register',
+  counter: 'counter',
+  flag: 'flag',
+  'flag-disable-wins': 'flag, disable wins',
+  set: 'set',
+  'set-remove-wins': 'set, remove wins',
+  map: 'map',
+  list: 'list',
+  document: 'document',
+};
+
+export interface Place {
+  readonly key: string;
+  readonly fields: readonly string[];
+  readonly type?: Type | undefined;
+}
+
+export const paramsOf = ({ key, fields, type }: Place): Params => ({
+  key,
+  fields: fields.length === 0 ? undefined : JSON.stringify(fields),
+  type,
+});
+
+/** Ignores a malformed `fields` or `type`, because users edit URLs. */
+export function placeOf({ key, fields = '[]', type = '' }: Params): Place | undefined {
+  if (key === undefined) return undefined;
+  try {
+    const names = (JSON.parse(fields) as unknown[]).map(String);
+    return { key, fields: names, type: Object.hasOwn(TYPE_LABELS, type) ? (type as Type) : undefined };
+  } catch {
+    return { key, fields: [] };
+  }
+}
+
+/** Sends a request to `/v1/keys/{key}`. The client's handles have no pages with cursors, and no list item ids. */
+export async function request<Answer extends object>(
+  client: Client,
+  method: string,
+  { key, fields, type }: Place,
+  { query, ...options }: SendOptions = {},
+): Promise<Answer> {
+  const path = `/v1/keys/${keySegment(key)}`;
+  return (await client.request<Answer>(method, path, { ...options, query: { field: fields, type, ...query } })).json;
+}
+
+export const isDocumentField = (name: string): boolean => name.startsWith('~doc:');
+
+/** Returns true for the fields in which a list or a document is stored. */
+export const isReserved = (name: string): boolean => isListField(name) || isDocumentField(name);
+
+/** Returns true if a register's value describes a stored file. Its contents belong to exactly this description. */
+export function isFile(value: Value | undefined): boolean {
+  const { file, hash, size, storedMs } = (value ?? {}) as Readonly<Record<string, unknown>>;
+  return [file, hash, size, storedMs].map((each) => typeof each).join() === 'string,string,number,number';
+}

@@ -1,0 +1,15 @@
+/** Links to the prefixes of a limited token. The node lists and searches only under one of them at a time. */
+import type { VNode } from 'preact';
+import { html } from '../html.ts';
+import { hrefOf } from '../router.ts';
+import { useSession } from '../session.ts';
+import { Name } from './parts.ts';
+
+export function Prefixes({ page }: { readonly page: string }): VNode | null {
+  const { prefixes } = useSession().rights;
+  if (prefixes === null || prefixes.includes('')) return null;
+  return html`<div class="row small">
+    <span class="muted">Your token covers</span>
+    ${prefixes.map((prefix) => html`<a class="mono" href=${hrefOf(page, { prefix })}><${Name} text=${prefix} /></a>`)}
+  </div>`;
+}
