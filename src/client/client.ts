@@ -40,6 +40,7 @@ import type {
   Rights,
   Status,
   TokenMode,
+  Topology,
   Usage,
   Written,
 } from './shapes.ts';
@@ -281,6 +282,11 @@ export class Client extends Keys {
   /** Returns all current and former members. */
   async members({ signal }: CallOptions = {}): Promise<readonly Member[]> {
     return (await this.#ask<{ items: readonly Member[] }>('GET', '/v1/members', { signal })).items;
+  }
+
+  /** Returns the members that each connected member cannot reach. The list is empty on a leaf. */
+  topology({ signal }: CallOptions = {}): Promise<Topology> {
+    return this.#ask('GET', '/v1/topology', { signal });
   }
 
   /** Removes a member permanently, by id. `isForced` allows removing a connected member. */

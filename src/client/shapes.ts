@@ -126,6 +126,11 @@ export interface Peer {
   readonly bytesReceived: number;
 }
 
+/** What the connected members report about their own links. A member that is not listed has reported nothing. */
+export interface Topology {
+  readonly items: readonly { readonly node: string; readonly unreachable: readonly string[] }[];
+}
+
 export interface Sighting {
   readonly node: string;
   readonly name: string;

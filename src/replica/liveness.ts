@@ -141,6 +141,7 @@ export class Liveness {
     if (!link.isReady || link.info?.role !== 'member') return;
     this.#detector?.heartbeat(link.info.node, now.monoMs);
     this.#detector?.suspectedBy(link.info.node, readIds(suspects), now.monoMs);
+    if (this.#core.role === 'member') this.#core.forwarding.secondHop?.suspected(link, suspects);
   }
 
   dialFailed(node: string, now: Now): void {

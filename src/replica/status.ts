@@ -154,7 +154,13 @@ export class Status {
         clockOf: (node) => tombstones.clockOf(node),
         waitsOf: (tombstone) => tombstones.waitsOf(tombstone, (others ??= tombstones.others())),
         reportOf: (node) => liveness.reportOf(node, (links ??= this.#links()), now),
+        ...(this.#core.role === 'member' && { unreachableFrom: (node) => unreachableFrom(this.#core, node) }),
       },
     };
   }
+}
+
+function unreachableFrom({ memberLinks, forwarding }: Core, node: string): string[] | undefined {
+  const link = [...memberLinks].findLast(({ isReady, info }) => isReady && info?.node === node);
+  return link && forwarding.secondHop?.unreachableFrom(link);
 }

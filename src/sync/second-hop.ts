@@ -26,6 +26,8 @@ export class SecondHop {
   readonly #identity: Identity;
   /** The members that each peer reaches. A peer that reaches all members has no entry. */
   readonly #heard = new WeakMap<Link, ReadonlySet<string>>();
+  /** The suspects in each peer's last heartbeat, as encoded ids. They are only displayed. */
+  readonly #suspects = new WeakMap<Link, Uint8Array>();
   readonly #caughtUp = new WeakSet<Link>();
 
   constructor(identity: Identity) {
@@ -41,6 +43,22 @@ export class SecondHop {
   /** Whether the peer on `link` can reach the member `node`. True until it reports otherwise. */
   reaches(link: Link, node: string): boolean {
     return this.#heard.get(link)?.has(node) ?? true;
+  }
+
+  /** Handles the suspects in a peer's heartbeat. */
+  suspected(link: Link, suspects: Uint8Array): void {
+    this.#suspects.set(link, suspects);
+  }
+
+  /**
+   * Returns the members that the peer on `link` reports as not connected or as suspect. Heartbeats add what `linked`
+   * cannot express: that a peer suspects all members, and the view of an older build.
+   */
+  unreachableFrom(link: Link): string[] {
+    const suspects = readIds(this.#suspects.get(link) ?? new Uint8Array());
+    return [...this.#identity.members()].filter(
+      (node) => node !== link.info?.node && (suspects.has(node) || !this.reaches(link, node)),
+    );
   }
 
   /**
