@@ -1,7 +1,8 @@
-/** Definitions of `start`, `simulate` and `completion`, which need no running node. */
+/** Definitions of `start`, `demo`, `simulate` and `completion`, which need no running node. */
 import { Argument, type Command, Option } from 'commander';
 import { parseCount, PORT_DEFAULT } from '../arguments.ts';
 import type { Shell } from '../commands/completion.ts';
+import type { DemoOptions } from '../commands/demo.ts';
 import type { SimulateOptions } from '../commands/simulate.ts';
 import type { StartOptions } from '../commands/start.ts';
 import { examples } from './common.ts';
@@ -98,6 +99,14 @@ export function defineNode(program: Command): void {
     .action(async (options: StartOptions) =>
       (await import('../commands/start.ts')).start(options, program.version() ?? ''),
     );
+
+  program
+    .command('demo')
+    .description('Run three temporary members on this machine and open their web console.')
+    .option('--no-open', 'print the address without opening a browser')
+    .option('--json', 'print the address as one line of JSON')
+    .addHelpText('after', examples('hearsay demo', 'hearsay demo --no-open'))
+    .action(async (options: DemoOptions) => (await import('../commands/demo.ts')).demo(options));
 
   program
     .command('simulate')

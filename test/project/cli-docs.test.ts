@@ -11,7 +11,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { createProgram } from '../../bin/program.ts';
 import { generateKey } from '../../src/index.ts';
-import { type Outcome, run, type StartedNode, startNode } from '../support/cli-process.ts';
+import { type Outcome, run, Running, type StartedNode, startNode } from '../support/cli-process.ts';
 import { commandsOf } from '../support/command-tree.ts';
 
 const document = readFileSync(new URL('../../docs/reference/CLI.md', import.meta.url), 'utf8');
@@ -105,6 +105,11 @@ describe('its examples', () => {
       command.replaceAll('http://127.0.0.1:7718', nodes.bob.url).replaceAll('http://127.0.0.1:7717', nodes.ann.url),
     ).slice(1);
     if (name === 'members remove') await nodes.cem.stop('SIGKILL');
+    if (name === 'demo') {
+      const demo = new Running(args);
+      await demo.line();
+      return demo.stop();
+    }
     if (name !== 'start') return run(args, { env: { HEARSAY_URL: nodes.ann.url }, cwd: scratch });
     // It goes on; two lines are what the example shows of it.
     const node = await startNode(['--dir', join(scratch, 'started')]);

@@ -1,0 +1,103 @@
+/**
+ * Says in one sentence whether the data is safe, and what to do if it is not.
+ *
+ * It counts the members that are known to have every write that this node has. It cannot count writes that were made
+ * on the other side of a cut, and says so.
+ */
+import type { Status } from '../../client/index.ts';
+import { type Graph, namesOf, type Vertex } from './graph.ts';
+
+export interface Safety {
+  /** `bad`: writes fail, or one lost disk may lose data that should have copies. `busy`: it resolves by itself. */
+  readonly level: 'ok' | 'busy' | 'warn' | 'bad';
+  readonly sentence: string;
+  readonly advice?: string;
+}
+
+/** A connected member that was in sync this recently lacks only writes in transit. Less would flicker under load. */
+const IN_TRANSIT_S = 3;
+
+const count = (number: number, noun: string): string =>
+  `${number.toLocaleString('en')} ${noun}${number === 1 ? '' : 's'}`;
+
+export function safetyOf(status: Status, graph: Graph): Safety {
+  if (status.state === 'failed') {
+    return {
+      level: 'bad',
+      sentence: 'This node has failed: it serves reads, but rejects writes and does not sync.',
+      advice: `${status.failure?.message ?? ''} Fix the cause, such as a full disk, then restart the node.`.trim(),
+    };
+  }
+  if (status.isRemoved) {
+    return {
+      level: 'bad',
+      sentence: 'This node was removed from its cluster, so its writes reach no other member.',
+      advice: 'To bring it back, restart it with "hearsay start --rejoin".',
+    };
+  }
+  if (status.leaf !== undefined) return safetyOfLeaf(status.leaf);
+  if (graph.vertices.length > 1) return safetyOfMember(graph);
+  return {
+    level: 'warn',
+    sentence: 'All writes are on this node only: if its disk fails, they are lost.',
+    advice: status.peers.targets.some(({ state }) => state !== 'linked')
+      ? 'No node answers at the addresses that it was told to join. Check them, and that those nodes are running.'
+      : 'Start another node with "--join" and the address of this one, or download a backup on the Health page.',
+  };
+}
+
+function safetyOfLeaf({ onlyHere, savedOn, offlineSinceMs }: NonNullable<Status['leaf']>): Safety {
+  const unsent = `${count(onlyHere, 'write')} of this leaf ${onlyHere === 1 ? 'is' : 'are'} not known to be on any member`;
+  if (offlineSinceMs !== null) {
+    return {
+      level: onlyHere > 0 ? 'bad' : 'warn',
+      sentence: `${onlyHere > 0 ? unsent : 'All writes of this leaf have reached a member'}, and it is offline.`,
+      advice: 'Check the network, and that a member is running. The leaf syncs as soon as it reaches one.',
+    };
+  }
+  if (onlyHere > 0) return { level: 'busy', sentence: `${unsent} yet.` };
+  return { level: 'ok', sentence: `All writes of this leaf are on ${count(Math.max(1, savedOn), 'member')}.` };
+}
+
+const isKeepingUp = ({ reach, peer }: Vertex): boolean =>
+  reach === 'direct' && (peer?.secondsSinceEqual ?? Infinity) < IN_TRANSIT_S;
+
+function safetyOfMember({ vertices, far }: Graph): Safety {
+  const peers = vertices.slice(1);
+  const holders = peers.filter((vertex) => vertex.peer?.eventsToSend === 0 || isKeepingUp(vertex));
+  const isInTransit = holders.some(({ peer }) => peer?.eventsToSend !== 0);
+  const share = holders.length === peers.length ? 'all' : `${holders.length + 1} of`;
+  const copies = (writes: string): string =>
+    holders.length === 0
+      ? 'No other member is known to have all writes of this node'
+      : `${writes}${isInTransit ? ', except those in transit,' : ''} are on ${share} ${vertices.length} members`;
+  const are = (some: readonly Vertex[]): string => `${namesOf(some)} ${some.length === 1 ? 'is' : 'are'}`;
+
+  if (far.length > 0) {
+    const [it, them] = far.length === 1 ? ['It', 'it'] : ['They', 'them'];
+    return {
+      level: holders.length === 0 ? 'bad' : 'warn',
+      sentence: `${copies('All writes known here')}${holders.length === 0 ? ':' : ', but'} ${are(far)} unreachable.`,
+      advice: `${it} may be down, or cut off and taking other writes. Start ${them} or repair the network, and the writes merge. Remove a member that is gone for good with "hearsay members remove".`,
+    };
+  }
+  const direct = peers.filter(({ reach }) => reach === 'direct');
+  const missing = Math.max(0, ...direct.map((each) => (isKeepingUp(each) ? 0 : (each.peer?.eventsToReceive ?? 0))));
+  const behind = direct.filter((vertex) => !holders.includes(vertex));
+  if (missing > 0 || behind.length > 0) {
+    const who = missing > 0 ? `this node is catching up on ${count(missing, 'write')}` : `${are(behind)} catching up`;
+    return {
+      level: 'busy',
+      sentence: `${copies('All writes known here')}; ${who}.`,
+      advice: 'Keep the members running until the lag is zero.',
+    };
+  }
+  // In a large cluster, a node neither dials nor watches every member.
+  const detoured = peers.filter(({ reach, peer }) => reach === 'indirect' && (peer?.state ?? null) !== null);
+  if (detoured.length === 0) return { level: 'ok', sentence: `${copies('All writes')}.` };
+  return {
+    level: 'warn',
+    sentence: `${copies('All writes')}, but ${are(detoured)} reachable only through other members.`,
+    advice: 'Writes still get there, but this node cannot confirm it. Check the network and firewalls between them.',
+  };
+}
