@@ -559,6 +559,7 @@ describe('the routes', () => {
     'GET /v1/documents/{key}': (c) => c.key('a').documents(),
     'GET /v1/copies/{key}': (c) => c.copies('a'),
     'GET /v1/members': (c) => c.members(),
+    'GET /v1/topology': (c) => c.topology(),
     'DELETE /v1/members/{node}': (c) => c.removeMember('a'),
     'POST /v1/leave': (c) => c.leave(),
     'GET /v1/tokens': (c) => c.tokens(),

@@ -78,6 +78,7 @@ const REQUESTS: readonly (readonly [request: string, status: number, body?: obje
   ['GET /v1/openapi.json', 200],
   ['GET /v1/status', 200],
   ['GET /v1/members', 200],
+  ['GET /v1/topology', 200],
   ['GET /v1/usage', 200],
   ['PUT /v1/keys/whole?type=map&merge', 200, { value: { a: 1 }, ttlMs: 60_000 }],
   ['GET /v1/keys/whole?field=a', 200],

@@ -157,6 +157,14 @@ export const CLUSTER_ROUTES: readonly Route[] = [
     handle: ({ store }) => ({ json: { items: store.status().members } }),
   },
   {
+    method: 'GET',
+    path: '/v1/topology',
+    summary: 'List the members that each connected member cannot reach',
+    needs: 'read',
+    answer: json(object({ items: list(object({ node: ID, unreachable: list(ID) })) })),
+    handle: async ({ store }) => ({ json: (await store.inspect().topology?.()) ?? { items: [] } }),
+  },
+  {
     method: 'DELETE',
     path: '/v1/members/{node}',
     summary: 'Remove a member permanently',
