@@ -138,8 +138,8 @@ async function writeSamples(store: Store): Promise<void> {
       ['milk', 1.1, 30],
       ['tea', 4.5, 22],
     ] as const) {
-      store.map(`product:${item}`).register('price').set(price);
-      store.map(`product:${item}`).counter('stock').add(stock);
+      store.map(`product:${item}`).field('price').register().set(price);
+      store.map(`product:${item}`).field('stock').counter().add(stock);
     }
     for (const task of ['Order flour', 'Clean the oven']) store.list('tasks').push(task);
   });

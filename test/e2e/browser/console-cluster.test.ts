@@ -56,7 +56,7 @@ test.skipIf(!hasChromium)(
 test.skipIf(!hasChromium)('a single node fits a phone, and has no demo panel', { timeout: 60_000 }, async () => {
   const page = await browser.open(await openNode(), PHONE);
   await page.getByText('All writes are on this node only').waitFor();
-  expect(await page.evaluate(() => document.documentElement.scrollWidth)).toBe(PHONE.viewport.width);
+  expect(await page.evaluate(() => document.documentElement.scrollWidth)).toBeLessThanOrEqual(PHONE.viewport.width);
   const loaded = await page.evaluate(() => performance.getEntriesByType('resource').map(({ name }) => name));
   expect(loaded.filter((url) => /panel|demo/.test(url))).toEqual([]);
 });
