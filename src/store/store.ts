@@ -761,7 +761,7 @@ export class Store extends Handles<Write> {
 
   /** The port on which the store serves the web console at `/ui/`, or undefined if it serves none. */
   // serving.ts defines it, so that it adds nothing to the code that web pages load.
-  declare readonly consolePort: number | undefined;
+  declare readonly consolePort?: number | undefined;
 
   /** The listening address as `http://host:port`, for other nodes to join. Null if the store is not listening. */
   get address(): string | null {
