@@ -5,7 +5,7 @@ import type { Page } from 'playwright-core';
 import { encode } from 'uqr';
 import { describe, expect, test, vi } from 'vitest';
 import { Client } from '../../../src/client/index.ts';
-import { consolePortOf, generateKey, type OpenOptions, type Store } from '../../../src/index.ts';
+import { generateKey, type OpenOptions, type Store } from '../../../src/index.ts';
 import { consoleBrowser, hasChromium, openNode, PHONE, urlOf } from '../../support/console.ts';
 import { openStore, temporaryDir, until } from '../../support/stores.ts';
 
@@ -91,7 +91,7 @@ describe.skipIf(!hasChromium)('the Devices page', { timeout: 60_000 }, () => {
     const serve = temporaryDir();
     writeFileSync(join(serve, 'index.html'), '<!doctype html><title>app</title>');
     const node = await openMember({ listen: { port: 0, serve }, addresses: [PUBLIC] });
-    const page = await browser.open(`http://127.0.0.1:${consolePortOf(node)}/ui/`, { ...PHONE, hash: '#/devices' });
+    const page = await browser.open(`http://127.0.0.1:${node.consolePort}/ui/`, { ...PHONE, hash: '#/devices' });
     await click(page, 'Invite a device');
     const { origin, pathname, hash } = await scanned(page);
     expect(origin + pathname).toBe(`${PUBLIC}/`);
