@@ -18,6 +18,10 @@ export function stateOf({ reach, peer }: Vertex): readonly [tone: string, label:
 export function ClusterMap({ graph }: { readonly graph: Graph }): VNode {
   const { near, far, vertices } = graph;
   const isSplit = far.length > 0;
+  // A leaf connects to only a few members, so the others may be healthy.
+  const [title, remark] = far.some(({ reach }) => reach === 'unreachable')
+    ? ['Down or cut off', 'This node cannot tell which.']
+    : ['Not connected', 'Their state is unknown here.'];
   return html`<div class="map">
       <figure>
         <${Group} graph=${graph} group=${near} label=${`Connected: ${namesOf(near)}`} />
@@ -28,7 +32,7 @@ export function ClusterMap({ graph }: { readonly graph: Graph }): VNode {
         html`<div class="map-cut"><span class="badge bad">no link</span></div>
           <figure class="map-far">
             <${Group} graph=${graph} group=${far} label=${`Not connected: ${namesOf(far)}`} />
-            <figcaption><strong>Down or cut off</strong>This node cannot tell which.</figcaption>
+            <figcaption><strong>${title}</strong>${remark}</figcaption>
           </figure>`
       }
     </div>
