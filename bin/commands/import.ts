@@ -1,5 +1,5 @@
 /**
- * `hearsay import`: writes the values in a JSON Lines file, several hundred per request.
+ * `hearsay import`: writes the values of an export, several hundred per request. bin/import/ reads CSV and other JSON.
  *
  * A wrong encoding, or a number that JSON would change, is a defect of the program that wrote the file. A file is
  * scanned for both before anything is written. A pipe cannot be read twice, so it is checked during the import. Any
@@ -12,20 +12,26 @@
 import { stat } from 'node:fs/promises';
 import { parseJson } from '../../src/client/index.ts';
 import { jsonText } from '../controls.ts';
-import { EXIT, Failure, failureOf } from '../failure.ts';
-import { bytesText, shellWord } from '../format.ts';
-import { cutLine, note, printJson } from '../output.ts';
+import { EXIT, Failure, failureOf, usageFailure } from '../failure.ts';
+import { bytesText } from '../format.ts';
+import { linesOf, openInput, readAll } from '../import/input.ts';
+import {
+  CHARS_A_REQUEST,
+  importTable,
+  ITEMS_A_REQUEST,
+  type LoadOptions,
+  ROWS_SHOWN,
+  SHOWN_COLUMNS,
+} from '../import/load.ts';
+import { count } from '../import/table.ts';
+import { cutLine, note, print, printJson } from '../output.ts';
 import { Progress } from '../progress.ts';
-import { sourceOf, type NodeOptions } from '../source.ts';
-import { readLines, unreadable } from '../text-file.ts';
+import { sourceOf } from '../source.ts';
+import { unreadable } from '../text-file.ts';
 
-export interface ImportOptions extends NodeOptions {
+export interface ImportOptions extends LoadOptions {
   readonly skip?: number;
 }
-
-/** Limits for one request, which the node writes as one batch. */
-const ITEMS_A_REQUEST = 500;
-const CHARS_A_REQUEST = 512 * 1024;
 
 /** A parsed line and its line number. */
 interface Item {
@@ -45,9 +51,62 @@ interface Imported {
   expired: number;
 }
 
-const count = (number: number): string => number.toLocaleString('en-US');
+/** The options that only CSV and other JSON have. */
+const TABLE_OPTIONS = [
+  'key',
+  'encoding',
+  'delimiter',
+  'headerLine',
+  'allowShortRows',
+  'lastRow',
+  'text',
+  'number',
+] as const;
 
-export async function importValues(file: string, { json, skip = 0, ...options }: ImportOptions): Promise<void> {
+export async function importValues(file: string, options: ImportOptions): Promise<void> {
+  const { format, skip } = options;
+  const isTable = (format ?? 'export') !== 'export' || TABLE_OPTIONS.some((name) => options[name] !== undefined);
+  const isExport = format === 'export' || skip !== undefined;
+  if (isTable && isExport)
+    throw usageFailure('--skip and --format export cannot be combined with the options for CSV and JSON.');
+  const input = await openInput(file);
+  try {
+    if (isTable || !(isExport || input.isOwn)) await importTable(file, await readAll(input), options);
+    else if (options.dryRun) await previewExport(file, input.chunks, options);
+    else await importExport(file, input.chunks, options);
+  } finally {
+    await input.close();
+  }
+}
+
+/** Checks the syntax of an export and shows its first items. Only a node checks the items themselves. */
+async function previewExport(file: string, chunks: AsyncIterable<Buffer>, options: ImportOptions): Promise<void> {
+  const { json, skip = 0, prefix = '' } = options;
+  const first: object[] = [];
+  let [at, itemCount, openCount] = [0, 0, 0];
+  for await (const lines of linesOf(file, chunks)) {
+    for (const line of lines) {
+      openCount += nestingOf(line);
+      if (++at <= skip || isBlank(line)) continue;
+      const item = itemOf(line, at);
+      if (item instanceof Failure) throw item;
+      if (kindOf(item) === 'item' && ++itemCount <= ROWS_SHOWN) first.push(prefixed(item.json, prefix));
+    }
+  }
+  if (openCount > 0) throw new Failure(EXIT.failed, 'InvalidItem', truncated(at).message);
+  if (json) return await printJson({ file, format: 'export', items: itemCount, first });
+  await print(`format     export\nitems      ${count(itemCount)}\n`);
+  for (const item of first) await print(cutLine(jsonText(item).slice(0, 4 * SHOWN_COLUMNS), SHOWN_COLUMNS));
+  note('Dry run: nothing was written.');
+}
+
+function prefixed(json: object, prefix: string): object {
+  const { key } = json as { key: unknown };
+  return prefix === '' || typeof key !== 'string' ? json : { ...json, key: prefix + key };
+}
+
+async function importExport(file: string, chunks: AsyncIterable<Buffer>, options: ImportOptions): Promise<void> {
+  const { json, skip = 0, prefix = '' } = options;
   await using source = await sourceOf(options);
   const total = file === '-' ? null : await sizeOf(file);
   if (total !== null) await checkLines(file, skip);
@@ -65,7 +124,7 @@ export async function importValues(file: string, { json, skip = 0, ...options }:
   let chars = 0;
   using progress = new Progress('import', '', { textOf: bytesText });
   const send = async (some: readonly Item[]): Promise<void> => {
-    const body = { items: some.map((item) => item.json) };
+    const body = { items: some.map((item) => prefixed(item.json, prefix)) };
     try {
       const result = await source.ask<Imported>('POST', '/v1/import', {}, body);
       for (const name of ['written', 'unchanged', 'expired'] as const) all[name] += result[name];
@@ -96,7 +155,7 @@ export async function importValues(file: string, { json, skip = 0, ...options }:
   };
   process.once('SIGINT', interrupt);
   try {
-    for await (const lines of linesOf(file)) {
+    for await (const lines of linesOf(file, chunks)) {
       for (const line of lines) {
         lineCount++;
         bytes += Buffer.byteLength(line) + 1;
@@ -136,19 +195,6 @@ export async function importValues(file: string, { json, skip = 0, ...options }:
   if (!isWhole && !json)
     note('The file may be incomplete: it has no end line, or its end line counts a different number of items.');
 }
-
-/** The first line of a backup, as src/backup/format.ts writes it. */
-const BACKUP_START = /^hearsay backup \d+\n/;
-
-/** Reads the lines to import. A backup is binary, so without this check it would be reported as wrongly encoded text. */
-const linesOf = (file: string): AsyncGenerator<readonly string[], void> =>
-  readLines(file, true, (bytes) => {
-    if (!BACKUP_START.test(bytes.toString('latin1', 0, 32))) return;
-    const [name, argument] = file === '-' ? ['Standard input', 'FILE'] : [file, shellWord(file)];
-    throw new Failure(EXIT.failed, 'InvalidText', `${name} is a backup, not an export.`, {
-      hint: `Restore it into a new data directory: hearsay restore ${argument} --dir DIR`,
-    });
-  });
 
 /** Returns null for a pipe or a device, which can be read only once. */
 async function sizeOf(file: string): Promise<number | null> {

@@ -1,6 +1,6 @@
 /** The data maintenance commands: verify, backup, restore, export and compact. */
 import { createWriteStream } from 'node:fs';
-import { open, realpath, rename, rm, stat } from 'node:fs/promises';
+import { open, realpath, rename, rm, stat, writeFile } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
@@ -9,11 +9,13 @@ import type { VerifyFinding, VerifyProgress, VerifyReport } from '../../src/clie
 import { asciiJson, harmlessJson, jsonText } from '../controls.ts';
 import { EXIT, Failure } from '../failure.ts';
 import { bytesText, sentence } from '../format.ts';
+import { Sheet, type SheetItem } from '../import/sheet.ts';
 import { isTerminal, note, oneLine, print, printJson, valueCell } from '../output.ts';
 import { isRecoded, ownCommand } from '../platform.ts';
 import { Progress } from '../progress.ts';
 import { sourceOf, type NodeOptions } from '../source.ts';
 import { syncDirectory } from '../sync-directory.ts';
+import { textLines } from '../text.ts';
 import { tellOfWildcards } from '../wildcards.ts';
 
 const count = (number: number): string => number.toLocaleString('en-US');
@@ -207,12 +209,15 @@ export async function restoreFiles(files: readonly string[], { dir, keepId, json
 export interface ExportOptions extends NodeOptions {
   readonly dir?: string;
   readonly out?: string;
+  readonly format?: 'jsonl' | 'csv';
 }
 
-export async function exportValues(prefix: string, { out, json, ...options }: ExportOptions): Promise<void> {
+export async function exportValues(prefix: string, { out, json, format, ...options }: ExportOptions): Promise<void> {
   const target = out === undefined ? out : await targetOf(out);
   await using source = await sourceOf(options);
   const chunks = await source.client.export(prefix);
+  if (format === 'csv' || (format === undefined && /\.csv$/i.test(out ?? '')))
+    return await exportCsv(chunks, prefix, target, { out, json });
   let lines = -1;
   let tail = '';
   using progress = new Progress('export', 'items');
@@ -228,8 +233,7 @@ export async function exportValues(prefix: string, { out, json, ...options }: Ex
         if (target !== undefined || !isTerminal) progress.show(lines);
         yield Buffer.from(text);
       }
-      if (!/\n\{"end":\d+[^\n]*\}\n$/.test(tail))
-        throw new Failure(EXIT.failed, 'Unreachable', 'The response was truncated, so the export is incomplete.');
+      if (!/\n\{"end":\d+[^\n]*\}\n$/.test(tail)) throw truncatedExport();
     })(),
   );
   if (target === undefined) await pipeline(seen, process.stdout, { end: false });
@@ -240,6 +244,42 @@ export async function exportValues(prefix: string, { out, json, ...options }: Ex
   if (target === undefined) return;
   if (json) await printJson({ file: out, items: lines - 1 });
   else note(`${out}: ${count(lines - 1)} items`);
+}
+
+const truncatedExport = (): Failure =>
+  new Failure(EXIT.failed, 'Unreachable', 'The response was truncated, so the export is incomplete.');
+
+async function exportCsv(
+  chunks: AsyncIterable<Uint8Array>,
+  prefix: string,
+  target: string | undefined,
+  { out, json }: { readonly out: string | undefined; readonly json: boolean | undefined },
+): Promise<void> {
+  const sheet = new Sheet();
+  let itemCount = 0;
+  let last = '';
+  using progress = new Progress('export', 'items');
+  for await (const lines of textLines(chunks, true)) {
+    for (const line of lines) {
+      // Each line is parsed once another follows it, because the last one may be truncated.
+      if (last.startsWith('{"key"')) {
+        sheet.add(JSON.parse(last) as SheetItem);
+        progress.show(++itemCount);
+      }
+      last = line;
+    }
+  }
+  progress.end();
+  if (!/^\{"end":\d+.*\}$/s.test(last)) throw truncatedExport();
+  const { text, rowCount } = sheet.finish();
+  if (target === undefined) await pipeline(Readable.from([text]), process.stdout, { end: false });
+  else await whole(target, (part) => writeFile(part, text));
+  for (const warning of sheet.warnings()) note(warning);
+  tellOfMissing(`${last}\n`);
+  if (itemCount === 0 && !json) tellOfWildcards(prefix, 'hearsay export');
+  if (target === undefined) return;
+  if (json) await printJson({ file: out, rows: rowCount, leftOut: sheet.leftOutCount });
+  else note(`${out}: ${count(rowCount)} ${rowCount === 1 ? 'row' : 'rows'}`);
 }
 
 /** The end line can be long, because it lists some of the keys that have corrupt records. */

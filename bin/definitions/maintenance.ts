@@ -1,6 +1,6 @@
 /** Definitions of the maintenance commands. */
-import type { Command } from 'commander';
-import { parseCount } from '../arguments.ts';
+import { type Command, Option } from 'commander';
+import { collect, parseCount } from '../arguments.ts';
 import type {
   BackupOptions,
   CompactOptions,
@@ -58,16 +58,41 @@ export function defineCare(program: Command): void {
     )
     .action(async (files: string[], options: RestoreOptions) => (await care()).restoreFiles(files, options));
 
-  lookCommand(program, 'export', 'Print the stored values as JSON Lines, for other programs.')
+  lookCommand(program, 'export', 'Print the stored values as JSON Lines or CSV, for other programs.')
     .argument('[prefix]', 'export only keys with this prefix; default: all keys', '')
     .option('-o, --out <file>', 'write to this file')
-    .addHelpText('after', examples('hearsay export > all.jsonl', 'hearsay export user: --out users.jsonl'))
+    .addOption(
+      new Option('--format <format>', 'default: csv if --out ends in .csv, else jsonl').choices(['jsonl', 'csv']),
+    )
+    .addHelpText('after', examples('hearsay export > all.jsonl', 'hearsay export people/ --out people.csv'))
     .action(async (prefix: string, options: ExportOptions) => (await care()).exportValues(prefix, options));
 
-  nodeCommand(program, 'import', 'Write values from JSON Lines, skipping those that are already up to date.')
-    .argument('<file>', 'a file in the format of "hearsay export"; - is standard input')
-    .option('--skip <lines>', 'skip this many lines first', parseCount(0, Number.MAX_SAFE_INTEGER))
-    .addHelpText('after', examples('hearsay import all.jsonl', 'hearsay import all.jsonl --skip 200000'))
+  nodeCommand(program, 'import', 'Write values from CSV, JSON or an export, skipping those that are up to date.')
+    .argument('<file>', 'CSV, TSV, JSON, JSON Lines or an export; - is standard input')
+    .option('--key <column>', 'the column that identifies a row; default: id or key')
+    .option('--prefix <prefix>', 'put this before each key, such as people/')
+    .option('--dry-run', 'check the file and show its first rows; needs no node')
+    .addOption(new Option('--format <format>', 'default: detected').choices(['csv', 'json', 'jsonl', 'export']))
+    .option('--encoding <name>', 'such as windows-1250; default: detected')
+    .option('--delimiter <character>', 'CSV: one character, or "tab"; default: detected')
+    .option(
+      '--header-line <line>',
+      'CSV: the line of the header; default: detected',
+      parseCount(1, Number.MAX_SAFE_INTEGER),
+    )
+    .option('--allow-short-rows', 'CSV: treat cells missing from the end of a row as empty')
+    .addOption(new Option('--last-row <action>', 'CSV: what to do with a last row of totals').choices(['keep', 'skip']))
+    .option('--text <column>', 'CSV: keep this column as text; repeatable', collect)
+    .option('--number <column>', 'CSV: read this column as numbers, such as 9.50 or 9,5; repeatable', collect)
+    .option('--skip <lines>', 'export: skip this many lines first', parseCount(0, Number.MAX_SAFE_INTEGER))
+    .addHelpText(
+      'after',
+      examples(
+        'hearsay import people.csv --key email --prefix people/ --dry-run',
+        'hearsay import all.jsonl',
+        'hearsay import all.jsonl --skip 200000',
+      ),
+    )
     .action(async (file: string, options: ImportOptions) =>
       (await import('../commands/import.ts')).importValues(file, options),
     );

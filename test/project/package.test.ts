@@ -18,10 +18,18 @@ import type { StoreStatus } from '../../src/store/store.ts';
 import { commit, copyTree, install, pack, type Packed, repository, run, tool } from '../support/package.ts';
 import { headingsOf, linksOf, namedIn } from '../support/markdown.ts';
 
-const papers = ['CHANGELOG.md', 'CONTRIBUTING.md', 'LICENSE', 'README.md', 'package.json', 'src/browser/LICENSE'];
 const webConsole = ['index.html', 'console.js', 'console.css', 'icon.svg', 'licenses.txt'].map(
   (name) => `dist/console/${name}`,
 );
+const papers = [
+  'CHANGELOG.md',
+  'CONTRIBUTING.md',
+  'LICENSE',
+  'README.md',
+  'package.json',
+  'src/browser/LICENSE',
+  'bin/import/LICENSE',
+];
 /** What may be in the package besides its papers: the compiled files, their sources, and what the documents lead to. */
 const contents =
   /^(dist\/(crdts|src|bin)\/.+\.(js|js\.map|d\.ts)|dist\/browser\/.+\.js|dist\/console\/.+|src\/console\/.+\.(css|html|svg)|(crdts|src|bin|examples)\/.+\.ts|examples\/(accounts|notes|shopping|todo)\/.+|docs\/.+\.md|ops\/.+)$/;

@@ -82,11 +82,11 @@ test(
 test('what is no line of an export is told apart, with what one looks like', async () => {
   const { importing } = await node();
   const cases = [
-    ['[{"key":"a","type":"register","value":1}]', 'is not a JSON object'],
+    ['[{"key":"a","type":"register","value":1}]', 'an export has one item per line'],
     ['"{""key"":""a""}"', 'is not a JSON object'],
     ['{"export":"1"}', 'without a valid version'],
     ['{"export":2}', 'A newer version'],
-    ['{"name":"a"}', 'has no "key" field'],
+    ['{"name":"a"}', 'no column is called "id" or "key"'],
   ];
   for (const [line = '', told] of cases) {
     const { code, err } = await importing(line);

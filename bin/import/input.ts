@@ -1,0 +1,112 @@
+/** Opens the input of `hearsay import`, and tells hearsay's own format from others by its first line. */
+import { createReadStream } from 'node:fs';
+import { EXIT, Failure } from '../failure.ts';
+import { shellWord } from '../format.ts';
+import { refuseInputInShell } from '../shell/session.ts';
+import { unreadable } from '../text-file.ts';
+import { textLines } from '../text.ts';
+import { unicodeOf } from './decode.ts';
+import { isExportItem } from './json.ts';
+import { FILE_BYTES_MAX, refusal } from './table.ts';
+
+export interface Input {
+  /** Whether the input starts like an export, or is empty. */
+  readonly isOwn: boolean;
+  /** All of the input. It can be read once. */
+  readonly chunks: AsyncIterable<Buffer>;
+  close(): Promise<unknown>;
+}
+
+/** More than the longest line of an export. */
+const START_BYTES_MAX = 16 * 2 ** 20;
+
+/** Reads no further than the first line, so that an export in a pipe is imported as it arrives. */
+export async function openInput(file: string): Promise<Input> {
+  const rest = readChunks(file);
+  const start: Buffer[] = [];
+  let text = '';
+  for (let bytes = 0, isEnd = false; !isEnd && !/[^\s{][ \t]*[\r\n]/.test(text); ) {
+    const next = await rest.next();
+    if (next.done !== true) start.push(next.value);
+    bytes += next.value?.length ?? 0;
+    isEnd = next.done === true || bytes > START_BYTES_MAX;
+    if (!isEnd && !next.value?.includes(0x0a) && !next.value?.includes(0x0d)) continue;
+    const all = Buffer.concat(start);
+    checkBackup(file, all);
+    text = new TextDecoder(unicodeOf(all)).decode(all).replace(/[\0\u001a]/g, ' ');
+  }
+  return {
+    isOwn: isOwn(text.trim()),
+    chunks: (async function* () {
+      yield* start;
+      yield* rest;
+    })(),
+    close: () => rest.return(),
+  };
+}
+
+async function* readChunks(file: string): AsyncGenerator<Buffer, void> {
+  if (file === '-') refuseInputInShell();
+  try {
+    yield* file === '-' ? process.stdin : createReadStream(file, { highWaterMark: 2 ** 20 });
+  } catch (error) {
+    throw unreadable(file, error);
+  }
+}
+
+/** The first line of a backup, as src/backup/format.ts writes it. */
+const BACKUP_START = /^hearsay backup \d+\n/;
+
+function checkBackup(file: string, bytes: Buffer): void {
+  if (!BACKUP_START.test(bytes.toString('latin1', 0, 32))) return;
+  const [name, argument] = file === '-' ? ['Standard input', 'FILE'] : [file, shellWord(file)];
+  throw new Failure(EXIT.failed, 'InvalidText', `${name} is a backup, not an export.`, {
+    hint: `Restore it into a new data directory: hearsay restore ${argument} --dir DIR`,
+  });
+}
+
+/** Yields the lines of an export in batches. Throws `FileUnreadable` or `InvalidText`. */
+export async function* linesOf(
+  file: string,
+  chunks: AsyncIterable<Buffer> = readChunks(file),
+): AsyncGenerator<readonly string[], void> {
+  try {
+    yield* textLines(chunks, true);
+  } catch (cause) {
+    const { code, message } = cause as Failure;
+    if (code !== 'InvalidText') throw cause;
+    throw new Failure(EXIT.failed, code, `Cannot decode ${file === '-' ? 'standard input' : file}. ${message}`, {
+      hint: 'Save it as UTF-8. To convert a file from an older Windows program: iconv -f WINDOWS-1252 -t UTF-8 FILE',
+      cause,
+    });
+  }
+}
+
+function isOwn(text: string): boolean {
+  const [line = ''] = text.split(/[\r\n]/, 1);
+  if (text === '' || text === '{') return true;
+  if (!line.startsWith('{')) return false;
+  try {
+    const json = JSON.parse(line) as object;
+    const names = Object.keys(json);
+    const isFrame = names.length > 0 && names.every((name) => /^(?:export|createdMs|end|missing)$/.test(name));
+    return isFrame || (names[0] === 'export' && /^\{\s*"export"\s*:\s*\d/.test(line)) || isExportItem(json);
+  } catch {
+    return /^\{\s*["'](?:key|export|end)["']/.test(line);
+  }
+}
+
+export async function readAll({ chunks }: Input): Promise<Buffer> {
+  const all: Buffer[] = [];
+  let bytes = 0;
+  for await (const chunk of chunks) {
+    bytes += chunk.length;
+    if (bytes > FILE_BYTES_MAX)
+      throw refusal(
+        `The file is larger than ${FILE_BYTES_MAX / 2 ** 20} MiB, the limit for CSV and JSON.`,
+        'Split it into several files. The format of "hearsay export" has no limit.',
+      );
+    all.push(chunk);
+  }
+  return Buffer.concat(all);
+}

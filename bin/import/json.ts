@@ -1,0 +1,104 @@
+/** Converts a JSON array of objects, JSON Lines of objects, or one object with a member per key, to rows. */
+import type { Value } from '../../src/index.ts';
+import { type Document, type Located, parseDocuments } from './json-text.ts';
+import {
+  emptyKey,
+  isKeyName,
+  isPairs,
+  keyColumnOf,
+  plainCells,
+  quoted,
+  refusal,
+  rowCells,
+  type Table,
+  type TableOptions,
+} from './table.ts';
+
+type Fields = Readonly<Record<string, Value>>;
+
+const isObject = (value: unknown): value is Fields =>
+  typeof value === 'object' && value !== null && !Array.isArray(value);
+
+export function jsonTable(text: string, options: TableOptions, isLines: boolean): Table {
+  const documents = parseDocuments(text);
+  const [only] = documents;
+  if (only === undefined || documents.length > 1) return listTable('json lines', documents, options);
+  if (Array.isArray(only.value)) return listTable('json array', only.children, options);
+  const { key, format } = options;
+  const keyField = only.children.find(({ name, value }) => isKeyName(name, key) && typeof value !== 'object');
+  if (isLines || !isObject(only.value) || (key !== undefined && keyField !== undefined))
+    return listTable('json lines', documents, options);
+  if (format === undefined && keyField !== undefined)
+    throw refusal(
+      `Line ${keyField.line}: the object has the member ${quoted(keyField.name)}, so it could be one row or a value per key.`,
+      `Use --key ${keyField.name} for one row, or --format json for a value per key.`,
+    );
+  const list = only.children.find(({ value }) => Array.isArray(value) && isObject(value[0]));
+  if (list !== undefined && (format === undefined || key !== undefined))
+    throw refusal(
+      `Line ${list.line}: the member ${quoted(list.name)} is an array of objects, which could be the rows or one value.`,
+      'To import the rows, extract them: jq .NAME FILE | hearsay import -. To store one value per member, use --format json without --key.',
+    );
+  return key === undefined ? objectTable(only) : listTable('json object', only.children, options);
+}
+
+const objectTable = ({ children }: Document): Table => ({
+  detected: { format: 'json object' },
+  *rows() {
+    for (const { line, name: key, value } of children) {
+      if (key.trim() === '') throw refusal(`Line ${line}: a member has an empty name.`, 'Name or remove it.');
+      const isOwnId = isObject(value) && String(value['id'] instanceof Object ? '' : value['id']) === key;
+      const cells = isObject(value) ? rowCells(key, Object.entries(value), isOwnId ? 'id' : '') : plainCells(value);
+      yield { line, key, cells };
+    }
+  },
+});
+
+function listTable(format: string, list: readonly Located[], options: TableOptions): Table {
+  const seen = new Set<string>();
+  for (const { line, value } of list) {
+    if (!isObject(value))
+      throw refusal(`Line ${line} is not a JSON object.`, 'Each row must be an object, such as {"id":1,"name":"Ann"}');
+    for (const name of Object.keys(value)) seen.add(name);
+  }
+  const [first] = list;
+  if (first === undefined) return { detected: { format }, rows: () => [] };
+  if (options.key === undefined && isExportItem(first.value))
+    throw refusal(
+      `Line ${first.line} has an item of an export, but an export has one item per line.`,
+      'Convert an array with: jq -c ".[]" FILE. To import the objects as rows, use --key key.',
+    );
+  const names = [...seen];
+  const keyColumn = keyColumnOf(names, options.key, first.line);
+  const hasPairs = isPairs(names, keyColumn);
+  return {
+    detected: { format, keyColumn },
+    *rows() {
+      for (const { line, value } of list) {
+        const fields = Object.entries(value as Fields);
+        const id = fields.find(([name]) => name === keyColumn)?.[1] ?? '';
+        if (typeof id !== 'string' && typeof id !== 'number')
+          throw refusal(
+            `Line ${line}: the key ${quoted(keyColumn)} is neither text nor a number.`,
+            'Choose another field with --key.',
+          );
+        const key = String(id);
+        if (key.trim() === '') throw emptyKey(line, keyColumn);
+        const cells = hasPairs
+          ? fields.flatMap(([name, each]) => (name === keyColumn ? [] : plainCells(each)))
+          : rowCells(key, fields, keyColumn);
+        yield { line, key, cells };
+      }
+    },
+  };
+}
+
+const ITEM_FIELDS = new Set(['key', 'fields', 'type', 'value', 'element', 'expiresMs']);
+
+/** Whether a value is meant as an item of hearsay's own format. Its type may be misspelt. */
+export const isExportItem = (value: unknown): boolean =>
+  isObject(value) &&
+  'key' in value &&
+  typeof value['type'] === 'string' &&
+  (/^(?:register|counter|flag|set)(?:$|-)/.test(value['type']) ||
+    Object.keys(value).every((name) => ITEM_FIELDS.has(name)));

@@ -1,0 +1,162 @@
+/** The rows that the CSV and JSON readers produce, and the limits and checks that both share (docs/guides/IMPORT.md). */
+import type { ExportedItem, Value } from '../../src/index.ts';
+import { jsonText } from '../controls.ts';
+import { EXIT, Failure } from '../failure.ts';
+import { shellWord } from '../format.ts';
+import { cutLine } from '../output.ts';
+
+/** A file is held in memory, so that all of it is checked before the first write. */
+export const FILE_BYTES_MAX = 64 * 2 ** 20;
+export const ROWS_MAX = 1_000_000;
+export const COLUMNS_MAX = 1_000;
+
+export interface TableOptions {
+  readonly format?: 'export' | 'csv' | 'json' | 'jsonl';
+  readonly key?: string;
+  readonly prefix?: string;
+  readonly encoding?: string;
+  readonly delimiter?: string;
+  readonly headerLine?: number;
+  readonly allowShortRows?: boolean;
+  readonly lastRow?: 'keep' | 'skip';
+  readonly text?: readonly string[];
+  readonly number?: readonly string[];
+}
+
+/** An item of an export, without its key. */
+export type Cell = Omit<ExportedItem, 'key' | 'expiresMs'>;
+
+export interface Row {
+  readonly line: number;
+  /** The key, without the prefix. */
+  readonly key: string;
+  readonly cells: readonly Cell[];
+}
+
+export interface Table {
+  /** What was detected, for `--dry-run`. */
+  readonly detected: {
+    readonly format: string;
+    readonly delimiter?: string;
+    readonly headerLine?: number;
+    readonly keyColumn?: string;
+    readonly columns?: readonly { readonly name: string; readonly type: string }[];
+  };
+  /** Results that the user may not expect. */
+  readonly warnings?: readonly string[];
+  /** Converts the rows on each call, so that only their source stays in memory. Throws for an invalid row. */
+  rows(): Iterable<Row>;
+}
+
+export const count = (number: number): string => number.toLocaleString('en-US');
+
+/** Quotes the start of a name or a value for a message. */
+export const quoted = (text: string): string => cutLine(jsonText(text.slice(0, 200)), 60);
+
+export const refusal = (message: string, hint: string): Failure =>
+  new Failure(EXIT.failed, 'InvalidItem', message, { hint });
+
+export const tooMany = (line: number, what: 'rows' | 'columns'): Failure =>
+  refusal(
+    `Line ${line}: the file has more than ${count(what === 'rows' ? ROWS_MAX : COLUMNS_MAX)} ${what}.`,
+    'Split it into several files.',
+  );
+
+/** Whether a column can be the key column. */
+export const isKeyName = (name: string, wanted: string | undefined): boolean =>
+  wanted === undefined ? /^(?:id|key)$/i.test(name) : name.toLowerCase() === wanted.trim().toLowerCase();
+
+/** Returns the column that `--key` names, or else the only column called `id` or `key`. */
+export function keyColumnOf(names: readonly string[], wanted: string | undefined, line: number): string {
+  if (wanted !== undefined && names.includes(wanted)) return wanted;
+  const [first, second] = names.filter((name) => isKeyName(name, wanted));
+  if (first !== undefined && second === undefined) return first;
+  const problem =
+    first !== undefined && second !== undefined
+      ? `both ${quoted(first)} and ${quoted(second)} could be the key column`
+      : `no column is called ${wanted === undefined ? '"id" or "key"' : quoted(wanted)}`;
+  throw refusal(
+    `Line ${line}: ${problem}. The columns are ${listOf(names)}.`,
+    `Name the column that identifies a row, such as --key ${shellWord((first ?? names[0] ?? 'COLUMN').slice(0, 60))}`,
+  );
+}
+
+export const listOf = (names: readonly string[]): string =>
+  names.slice(0, 12).map(quoted).join(', ') + (names.length > 12 ? ', …' : '');
+
+/** Whether the columns are exactly `key` and `value`. Such a file holds plain values instead of rows. */
+export const isPairs = (names: readonly string[], keyColumn: string): boolean =>
+  names.length === 2 && /^key$/i.test(keyColumn) && names.some((name) => /^value$/i.test(name));
+
+export const plainCells = (value: Value): Cell[] => [{ type: 'register', value }];
+
+/** Returns a row as `hearsay/collections` stores it: a map with a register per field, one of which is `id`. */
+export function rowCells(key: string, fields: Iterable<readonly [string, Value]>, keyColumn?: string): Cell[] {
+  const cells: Cell[] = [];
+  let id: Value = key;
+  for (const [name, value] of fields) {
+    if (name !== 'id') cells.push({ fields: [name], type: 'register', value });
+    else if (keyColumn !== undefined && keyColumn !== 'id') id = value;
+  }
+  // A row exists once it has an id, so the id is written last.
+  cells.push({ fields: ['id'], type: 'register', value: id });
+  return cells;
+}
+
+export const emptyKey = (line: number, column: string): Failure =>
+  refusal(
+    `Line ${line} has no value in the key column ${quoted(column)}.`,
+    'Fill it in, remove the row, or choose another column with --key.',
+  );
+
+/** The limits of the store (docs/reference/VALUES.md). Checking them here keeps a node from refusing half a file. */
+const PATH_BYTES_MAX = 1_024;
+const VALUE_BYTES_MAX = 2 ** 20;
+export const DEPTH_MAX = 32;
+
+/** Throws unless all keys differ and the store can hold every row. Returns the number of rows. */
+export function checkRows(table: Table, prefix: string): number {
+  const lines = new Map<string, number>();
+  for (const { line, key, cells } of table.rows()) {
+    const earlier = lines.get(key);
+    if (earlier !== undefined)
+      throw refusal(
+        `Line ${line} repeats the key ${quoted(key)} of line ${earlier}.`,
+        'Remove one of the rows, or choose a column with unique values with --key.',
+      );
+    if (lines.set(key, line).size > ROWS_MAX) throw tooMany(line, 'rows');
+    const keyBytes = bytesOf(prefix + key, line) + 1;
+    for (const { fields: [name] = [], element, value = null } of cells) {
+      const fieldBytes = name === undefined ? 0 : bytesOf(name, line) + 1;
+      if (keyBytes + fieldBytes + (element === undefined ? 0 : bytesOf(element, line)) > PATH_BYTES_MAX)
+        throw refusal(
+          `Line ${line}: the key ${quoted(prefix + key)}, with a column name or set element, is longer than 1 KiB.`,
+          'Shorten them, or choose another column with --key.',
+        );
+      if (bytesOf(value, line) > VALUE_BYTES_MAX)
+        throw refusal(`Line ${line}: the value of ${quoted(name ?? key)} is larger than 1 MiB.`, 'Split the value.');
+    }
+  }
+  return lines.size;
+}
+
+/** Returns the size of a value as crdts/value.ts encodes it, or slightly more. Throws if it cannot be encoded. */
+function bytesOf(value: Value, line: number, depth = 0): number {
+  if (typeof value === 'string') {
+    if (/\p{Surrogate}/u.test(value))
+      throw refusal(`Line ${line}: ${quoted(value)} has half of a surrogate pair.`, 'Remove or complete it.');
+    return 2 + Buffer.byteLength(value) + (value.match(/[\0\u0001]/g)?.length ?? 0);
+  }
+  if (typeof value === 'number')
+    return Number.isSafeInteger(value) ? 1 + Math.ceil(Math.log2(Math.abs(value) + 2) / 8) : 9;
+  if (typeof value === 'bigint') return 9 + Math.ceil(value.toString(16).length / 2);
+  if (typeof value !== 'object' || value === null) return 1;
+  if (value instanceof Date) return 9;
+  if (value instanceof Uint8Array) return value.reduce((sum, byte) => sum + (byte < 2 ? 2 : 1), 2);
+  if (depth >= DEPTH_MAX) throw tooDeep(line);
+  const parts = (Array.isArray(value) ? value : Object.entries(value).flat()) as readonly Value[];
+  return parts.reduce<number>((sum, part) => sum + bytesOf(part, line, depth + 1), 2);
+}
+
+export const tooDeep = (line: number): Failure =>
+  refusal(`Line ${line}: a value is nested more than ${DEPTH_MAX} levels deep.`, 'Flatten it.');
