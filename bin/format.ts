@@ -32,19 +32,6 @@ export function secondsText(seconds: number): string {
   return seconds < 172_800 ? `${Math.round(seconds / 3_600)} h` : `${Math.round(seconds / 86_400)} d`;
 }
 
-const OFFSET_UNITS = [
-  ['years', 365.25 * 86_400_000],
-  ['days', 86_400_000],
-  ['hours', 3_600_000],
-  ['minutes', 60_000],
-] as const;
-
-/** Formats the difference between two wall clocks: `3.5 s`, `12.0 minutes`, `57.0 years`. */
-export function offsetText(ms: number): string {
-  const [unit, unitMs] = OFFSET_UNITS.find(([, each]) => ms >= 2 * each) ?? ['s', 1_000];
-  return `${(ms / unitMs).toFixed(1)} ${unit}`;
-}
-
 /** Formats the failure detector's φ. A peer is suspect at 8, so very large values are not worth showing. */
 export const phiText = (phi: number | null | undefined): string =>
   typeof phi !== 'number' ? '' : phi < 100 ? phi.toFixed(1) : '>99';

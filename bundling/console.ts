@@ -6,7 +6,7 @@ const root = new URL('../', import.meta.url);
 const read = (path: string): string => readFileSync(new URL(path, root), 'utf8');
 
 /** The packages in the bundle. Their licences require that their notices are shipped with it. */
-const PACKAGES = ['htm', 'preact', 'uplot'];
+const PACKAGES = ['htm', 'preact', 'uplot', 'uqr'];
 
 /** Joins all CSS files. Those of pages come last, so that they override the shared rules. */
 function styles(): string {
@@ -47,6 +47,6 @@ export default defineConfig({
     cleanDir: true,
     minify: true,
     comments: false,
-    postBanner: '/*! Includes htm, Preact and uPlot. See licenses.txt. */',
+    postBanner: '/*! Includes htm, Preact, uPlot and uqr. See licenses.txt. */',
   },
 });

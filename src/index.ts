@@ -7,6 +7,8 @@ export type {
   ActorReport,
   BucketDigests,
   ClockAnswer,
+  ComparedMember,
+  Comparison,
   Contents,
   Differences,
   DifferingDot,

@@ -5,22 +5,10 @@
  */
 import { stripVTControlCharacters } from 'node:util';
 import type { Link, Member, Status, Target, Usage } from '../../src/client/index.ts';
-import {
-  bytesText,
-  equalText,
-  lagText,
-  membershipText,
-  namesOf,
-  offsetText,
-  secondsText,
-  sentence,
-  trafficText,
-} from '../format.ts';
+import * as diagnosis from '../../src/http/diagnosis.ts';
+import { bytesText, equalText, lagText, membershipText, namesOf, secondsText, trafficText } from '../format.ts';
 import { isTerminal, oneLine, paint, print, printJson, table } from '../output.ts';
 import { sourceOf, type NodeOptions } from '../source.ts';
-
-/** A larger wall-clock skew lets the wrong concurrent write win and makes values expire at the wrong time. */
-export const SKEW_MS = 1_000;
 
 /** The minimum number of rows per table, however small the screen. */
 const ROWS_MIN = 3;
@@ -126,98 +114,16 @@ function sizeFacts(usage: Usage | undefined): (readonly [string, string])[] {
 const readinessText = ({ isReady }: Status): string =>
   isReady ? '' : '; not ready: no member has responded since the node started';
 
-/**
- * Describes the sync state. The JSON value is also 'catching up' when the node lacks nothing and only waits for another member,
- * such as one that has died and is not yet marked down. In that case the text names the member instead.
- */
-export function syncText({ sync, role, links, members }: Status): string {
-  if (sync === 'cut off') return 'cut off: no member is connected';
-  if (sync !== 'catching up') return sync ?? 'unknown';
-  const connected = links.filter((link) => link.role === 'member' && ['equal', 'syncing'].includes(link.state));
-  if (connected.some(({ state, eventsToReceive }) => state !== 'equal' && eventsToReceive !== 0)) return sync;
-  const reasons = othersOf(members).flatMap(({ node, name, peer }) => {
-    const link = connected.find((each) => each.node === node);
-    if (link !== undefined) return (link.eventsToSend ?? 0) > 0 ? [`${oneLine(name)} is behind`] : [];
-    // A leaf needs only one link, and no node waits for a member that is down.
-    return role === 'leaf' || peer?.state === 'down' ? [] : [`${oneLine(name)} is not connected`];
-  });
-  if (reasons.length === 0) return sync;
-  const more = reasons.length > REASONS_MAX ? `, and ${reasons.length - REASONS_MAX} more` : '';
-  return `up to date with connected members; ${reasons.slice(0, REASONS_MAX).join(', ')}${more}`;
-}
-
-/** The number of members that the sync line names. The table below it lists the others. */
-const REASONS_MAX = 3;
+export const syncText = (status: Status): string => diagnosis.syncText(status, oneLine);
 
 const selfText = (self: Member | undefined): string =>
   self === undefined || self.status === 'up' || self.role === 'leaf' ? '' : `, ${self.status}`;
 
 // ---------------------------------------------------------------- problems
 
-/** Returns the problems that need action. `doctor` takes the first sentence as the problem and the rest as the fix. */
-export function problemsOf(status: Status): string[] {
-  const { state, failure, wentBack, isRemoved, isReturning, members, peers, links } = status;
-  const found: string[] = [];
-  if (failure !== null) found.push(`The node has failed [${failure.code}]: ${sentence(oneLine(failure.message))}`);
-  else if (state !== 'open' && state !== 'read-only') found.push(`The node is ${state}.`);
-  if (isRemoved) {
-    found.push(
-      'The node was removed from its cluster and does not sync. To rejoin under a new id: hearsay start --rejoin',
-    );
-  } else if (isReturning) {
-    found.push(
-      'The node was offline and sends nothing until it has caught up with a member. If no other member is left: hearsay start --alone',
-    );
-  }
-  if (wentBack) {
-    found.push(
-      "Peers had events under this node's id that it lacked: its data was rolled back, or a copy of its directory ran elsewhere.",
-    );
-  }
-  for (const { node, name, peer, isCurrent } of members) {
-    // A removed node receives no heartbeats, so it cannot tell which members are down.
-    if (isRemoved || !isCurrent || peer?.state !== 'down') continue;
-    const why = peer.reason === null ? '' : ` (${oneLine(peer.reason)})`;
-    found.push(`${oneLine(name)} is down${why}. If it is permanently gone: hearsay members remove ${node.slice(0, 8)}`);
-  }
-  for (const { name, clockSkewMs } of links) {
-    if (clockSkewMs === null || Math.abs(clockSkewMs) < SKEW_MS) continue;
-    const way = clockSkewMs > 0 ? 'ahead of' : 'behind';
-    found.push(
-      `The wall clock of ${oneLine(name ?? 'a peer')} is ${offsetText(Math.abs(clockSkewMs))} ${way} this node's.`,
-    );
-  }
-  for (const { addresses, refusal } of isRemoved ? [] : peers.targets) {
-    if (typeof refusal !== 'string') continue;
-    const where = oneLine(addresses[0] ?? 'a node without an address');
-    found.push(
-      `The link with ${where} was refused: ${sentence(oneLine(refusal))} Fix the cause, or remove the address from --join.`,
-    );
-  }
-  if (peers.discovery !== null && peers.discovery.warning !== null) found.push(oneLine(peers.discovery.warning));
-  return found;
-}
+export const problemsOf = (status: Status): string[] => diagnosis.problemsOf(status, oneLine);
 
-/** Returns one line if the node has noticed a problem with wall clocks, and none otherwise. */
-export function clockTroubleOf({ clockTrouble }: Status): string[] {
-  const offset = offsetText(clockTrouble?.offsetMs ?? 0);
-  switch (clockTrouble?.kind) {
-    case 'unset':
-      return [
-        "This node's wall clock is not set: writes with a time to live are rejected, and its other writes lose conflicts.",
-      ];
-    case 'set back':
-      return [
-        `This node's wall clock was set back by ${offset}: values written before that may win conflicts and expire late.`,
-      ];
-    case 'future writes':
-      return [
-        `This node received writes dated ${offset} ahead of its wall clock: they win conflicts until they are overwritten.`,
-      ];
-    default:
-      return [];
-  }
-}
+export const { clockTroubleOf } = diagnosis;
 
 function blockers({ blockedBy, members }: Status): string {
   const names = namesOf(members);

@@ -7,6 +7,8 @@ export type {
   BucketDigests,
   ClockAnswer,
   ClockReport,
+  ComparedMember,
+  Comparison,
   Differences,
   DifferingDot,
   DifferingRecord,

@@ -85,7 +85,7 @@ export interface ApiInspector {
     key: string,
     options: Paging & { readonly fields: readonly string[]; readonly type: TypeName | undefined },
   ): Promise<object>;
-  topology?(): Promise<object>;
+  topology(): Promise<object>;
   pending(options: Paging): Promise<object>;
   clock(options: Paging): Promise<object>;
   differences(clock: string, options: Paging): Promise<object>;

@@ -46,6 +46,7 @@ import { listElements, listThings, thingsOf, wholeOf } from '../inspect/listing.
 import { LIMIT_DEFAULT, LIMIT_MAX, prefixOf, ValueBudget, VALUES_BYTES } from '../inspect/place.ts';
 import type { Subject } from '../inspect/subject.ts';
 import type { Snapshot } from '../storage/contract.ts';
+import { topology, type Topology } from '../inspect/topology.ts';
 import { reportOf, type Verified, verify } from '../inspect/verify.ts';
 import { fromBase64Url, toBase64Url } from '../system/base64url.ts';
 import type { Quorum } from '../node/quorum.ts';
@@ -125,6 +126,11 @@ export class Inspector {
     return this.#inParts(options, (part, budget) =>
       explain(this.#host.subject(), key, { ...options, ...part }, budget),
     );
+  }
+
+  /** Lists the members that each connected member cannot reach. The list is empty on a leaf. */
+  async topology(): Promise<Topology> {
+    return topology(this.#host.subject());
   }
 
   /** Lists the tombstones of deletes and resets, and what each is waiting for before it can be garbage-collected. */

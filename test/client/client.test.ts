@@ -574,12 +574,19 @@ describe('the routes', () => {
     'GET /v1/pending': (c) => c.pending(),
     'GET /v1/clock': (c) => c.clock(),
     'POST /v1/differences': (c) => c.differences('a'),
+    'POST /v1/compare': (c) => c.compare('0'.repeat(32), '1'.repeat(32)),
+    'POST /v1/resolve/{key}': (c) => c.resolve('a', { seen: [], value: 1n, fields: ['b'] }),
     'POST /v1/digests': (c) => c.recordDigests([0]),
     'GET /v1/find': (c) => c.find({ what: 'large' }),
     'POST /v1/verify': (c) => all(c.verify()),
     // What is long goes into a body, so that is where all goes.
     'POST /v1/backup': (c) => c.backup({ since: 'x' }),
     'GET /v1/backup': (c) => c.bytes('GET', '/v1/backup'),
+    'POST /v1/backup-tickets': (c) => c.backupUrl(),
+    // Requested by a browser, from the URL that `backupUrl` returns.
+    'GET /v1/backup-download': (c) => c.bytes('GET', '/v1/backup-download', { query: { ticket: 'a' } }),
+    'GET /v1/doctor': (c) => c.doctor(),
+    'GET /v1/leaves': (c) => c.leaves({ search: 'a', after: '1', limit: 1 }),
     'GET /v1/export': (c) => c.export('a'),
     'POST /v1/import': (c) => c.import([{ key: 'a', type: 'register', value: new Date(0) }]),
   };

@@ -79,6 +79,10 @@ const REQUESTS: readonly (readonly [request: string, status: number, body?: obje
   ['GET /v1/status', 200],
   ['GET /v1/members', 200],
   ['GET /v1/topology', 200],
+  ['GET /v1/doctor', 200],
+  ['GET /v1/leaves', 200],
+  ['POST /v1/backup-tickets', 200, {}],
+  ['GET /v1/backup-download?ticket=a', 401],
   ['GET /v1/usage', 200],
   ['PUT /v1/keys/whole?type=map&merge', 200, { value: { a: 1 }, ttlMs: 60_000 }],
   ['GET /v1/keys/whole?field=a', 200],
@@ -122,6 +126,10 @@ const REQUESTS: readonly (readonly [request: string, status: number, body?: obje
   ['POST /v1/differences', 200, { clock: 'AQA', limit: 1 }],
   ['POST /v1/differences', 400, { clock: 'nonsense' }],
   ['POST /v1/differences', 400, {}],
+  ['POST /v1/compare', 200, { from: 'BOB', to: 'BOB' }],
+  ['POST /v1/compare', 404, { from: 'BOB', to: '0'.repeat(32) }],
+  ['POST /v1/resolve/new?field=x', 200, { seen: [], value: 1 }],
+  ['POST /v1/resolve/new?field=x', 409, { seen: [], value: 2 }],
   ['POST /v1/digests', 200, {}],
   ['POST /v1/digests', 200, { buckets: Array.from({ length: 256 }, (_, i) => i) }],
   ['POST /v1/digests', 400, { buckets: [256] }],
@@ -139,6 +147,7 @@ const REQUESTS: readonly (readonly [request: string, status: number, body?: obje
   ['POST /v1/tokens', 200, { name: 'phone', mode: 'read', prefixes: ['a'], expiresMs: 4e12 }],
   ['POST /v1/tokens', 400, { name: 'phone', mode: 'read', prefixes: [] }],
   ['GET /v1/tokens', 200],
+  ['GET /v1/rights', 200],
   ['DELETE /v1/tokens/0123456789abcdef', 200],
   ['DELETE /v1/tokens/none', 400],
   ['POST /v1/user-tokens', 200, { user: 'ann', write: ['a'], read: ['b'], ttlMs: 60_000, quotaBytes: 1 }],
@@ -170,7 +179,10 @@ describe('what a node answers is as the document says', () => {
       const operation = contract.operationOf(method, path);
       const response = await fetch(`${ann.address}${path}`, {
         method,
-        ...(body && { body: JSON.stringify(body), headers: { 'content-type': 'application/json' } }),
+        ...(body && {
+          body: JSON.stringify(body).replaceAll('BOB', bob.status().node),
+          headers: { 'content-type': 'application/json' },
+        }),
       });
       const answered = {
         status: response.status,
@@ -240,6 +252,8 @@ const CHECKED_ELSEWHERE = new Set<string>([
   // test/http/invitations.test.ts
   'POST /v1/invitations',
   'POST /v1/invitations/redeem',
+  // test/http/operator.test.ts
+  'GET /v1/backup-download',
   ...STREAMS.map((stream) => stream.join(' ')),
 ]);
 

@@ -162,7 +162,7 @@ export const CLUSTER_ROUTES: readonly Route[] = [
     summary: 'List the members that each connected member cannot reach',
     needs: 'read',
     answer: json(object({ items: list(object({ node: ID, unreachable: list(ID) })) })),
-    handle: async ({ store }) => ({ json: (await store.inspect().topology?.()) ?? { items: [] } }),
+    handle: async ({ store }) => ({ json: await store.inspect().topology() }),
   },
   {
     method: 'DELETE',
