@@ -4,6 +4,7 @@
  */
 import type { TokenCheck } from '../auth/issuer.ts';
 import type { Grant } from '../cluster/grants.ts';
+import type { Gateway } from '../coordination/gateway.ts';
 import type { LinkId, LinkStatus } from '../protocol/terms.ts';
 import type { ApiStore } from './api-store.ts';
 
@@ -12,6 +13,8 @@ export interface RunningNode {
   readonly links: () => readonly LinkStatus[];
   readonly arrivalOf: (link: LinkId) => Arrival | undefined;
   readonly isRevoked: TokenCheck['isRevoked'];
+  /** Reaches the agreement table. It checks no permissions. */
+  readonly gateway?: (() => Promise<Gateway>) | undefined;
 }
 
 export interface Arrival {

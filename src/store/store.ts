@@ -17,6 +17,7 @@ import type { Replication, Write } from '../node/write.ts';
 import { checkPrefixes, type Config } from '../node/options.ts';
 import { type ExportedItem, exportedItems, type ImportResult, importItems } from '../backup/export.ts';
 import type { Snapshot, Storage } from '../storage/contract.ts';
+import type { AgreementOperator } from '../coordination/operator.ts';
 import type { Sighting } from '../discovery/contract.ts';
 import type { DestroyOptions } from './destroying.ts';
 import { Emitter } from './emitter.ts';
@@ -753,6 +754,10 @@ export class Store extends Handles<Write> {
       signal,
     });
   }
+
+  /** Members only: turns agreement on, changes its voters, recovers it and reports its state. */
+  // open.ts defines it, so that it adds nothing to the code that web pages load.
+  declare readonly agreement: AgreementOperator;
 
   /** The port that the store listens on, or null if it is not listening. */
   get port(): number | null {
