@@ -36,13 +36,14 @@ export function internalNames(bundled: readonly string[]): ReadonlySet<string> {
 
 const read = (path: string): string => readFileSync(path, 'utf8');
 
+/** The simulator and the console are left out, because a type of theirs could be taken for a public one of that name. */
 const sourcePaths = (): string[] =>
   ['crdts', 'src']
     .flatMap((dir) =>
       readdirSync(join(ROOT, dir), { recursive: true, encoding: 'utf8' }).map((name) => `${dir}/${name}`),
     )
     .map((path) => path.replaceAll('\\', '/'))
-    .filter((path) => path.endsWith('.ts') && !path.startsWith('src/testing/'));
+    .filter((path) => path.endsWith('.ts') && !/^src\/(testing|console)\//.test(path));
 
 const isFunction = (node: Node | undefined): boolean =>
   node?.type === 'TSFunctionType' || node?.type === 'FunctionExpression' || node?.type === 'ArrowFunctionExpression';
