@@ -22,30 +22,14 @@ export function readText(file: string): string {
   }
 }
 
-/**
- * Yields the lines of a file of any size, in batches. Throws `FileUnreadable` or `InvalidText`. `checkStart` receives the
- * first chunk before it is decoded, and may throw to reject the file.
- */
-export async function* readLines(
-  file: string,
-  mayBeCut = false,
-  checkStart: (bytes: Buffer) => void = () => {},
-): AsyncGenerator<readonly string[], void> {
+/** Yields the lines of a file of any size, in batches. Throws `FileUnreadable` or `InvalidText`. */
+export async function* readLines(file: string): AsyncGenerator<readonly string[], void> {
   if (file === '-') refuseInputInShell();
   const input = file === '-' ? process.stdin : createReadStream(file, { highWaterMark: PIECE_BYTES });
   try {
-    yield* textLines(checked(input as AsyncIterable<Buffer>, checkStart), mayBeCut);
+    yield* textLines(input as AsyncIterable<Buffer>);
   } catch (error) {
     throw (error as { syscall?: unknown }).syscall === undefined ? notText(error, file) : unreadable(file, error);
-  }
-}
-
-async function* checked(chunks: AsyncIterable<Buffer>, checkStart: (bytes: Buffer) => void): AsyncGenerator<Buffer> {
-  let isFirst = true;
-  for await (const chunk of chunks) {
-    if (isFirst) checkStart(chunk);
-    isFirst = false;
-    yield chunk;
   }
 }
 

@@ -216,8 +216,10 @@ export async function exportValues(prefix: string, { out, json, format, ...optio
   const target = out === undefined ? out : await targetOf(out);
   await using source = await sourceOf(options);
   const chunks = await source.client.export(prefix);
-  if (format === 'csv' || (format === undefined && /\.csv$/i.test(out ?? '')))
-    return await exportCsv(chunks, prefix, target, { out, json });
+  if (format === 'csv') return await exportCsv(chunks, prefix, target, { out, json });
+  // The name cannot choose the format: CSV leaves data out, and existing scripts expect JSON Lines under any name.
+  if (format === undefined && json !== true && /\.csv$/i.test(out ?? ''))
+    note('Writing JSON Lines. For CSV, add --format csv.');
   let lines = -1;
   let tail = '';
   using progress = new Progress('export', 'items');

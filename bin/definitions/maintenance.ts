@@ -61,10 +61,11 @@ export function defineCare(program: Command): void {
   lookCommand(program, 'export', 'Print the stored values as JSON Lines or CSV, for other programs.')
     .argument('[prefix]', 'export only keys with this prefix; default: all keys', '')
     .option('-o, --out <file>', 'write to this file')
-    .addOption(
-      new Option('--format <format>', 'default: csv if --out ends in .csv, else jsonl').choices(['jsonl', 'csv']),
+    .addOption(new Option('--format <format>', 'default: jsonl').choices(['jsonl', 'csv']))
+    .addHelpText(
+      'after',
+      examples('hearsay export > all.jsonl', 'hearsay export people/ --format csv --out people.csv'),
     )
-    .addHelpText('after', examples('hearsay export > all.jsonl', 'hearsay export people/ --out people.csv'))
     .action(async (prefix: string, options: ExportOptions) => (await care()).exportValues(prefix, options));
 
   nodeCommand(program, 'import', 'Write values from CSV, JSON or an export, skipping those that are up to date.')

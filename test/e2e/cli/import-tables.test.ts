@@ -27,7 +27,11 @@ test(
     await from.store.counter('visits').add(3);
     await from.store.list('steps').push('one');
     const file = join(temporaryDir(), 'all.csv');
-    expect((await from.hearsay(['export', '--out', file])).err).toMatch(/left out.*"steps".*3 rows/s);
+    expect((await from.hearsay(['export', '--out', file])).err).toContain('add --format csv');
+    expect(readFileSync(file, 'utf8')).toMatch(/^\{/);
+    expect((await from.hearsay(['export', '--format', 'csv', '--out', file])).err).toMatch(
+      /left out.*"steps".*3 rows/s,
+    );
     expect(readFileSync(file, 'utf8')).toContain("people/007,31,'007,'=Ann,'007,\r\n");
     expect((await to.hearsay(['import', file])).code).toBe(0);
     const people = collection(to.store, defineCollection('people', { name: '', age: 0 }));
