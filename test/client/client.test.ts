@@ -560,6 +560,8 @@ describe('the routes', () => {
     'GET /v1/copies/{key}': (c) => c.copies('a'),
     'GET /v1/members': (c) => c.members(),
     'GET /v1/topology': (c) => c.topology(),
+    'GET /v1/rights': (c) => c.rights(),
+    'GET /v1/usage': (c) => c.usage(),
     'DELETE /v1/members/{node}': (c) => c.removeMember('a'),
     'POST /v1/leave': (c) => c.leave(),
     'GET /v1/tokens': (c) => c.tokens(),
@@ -910,8 +912,8 @@ describe('without Node', () => {
       ),
     ).toEqual([]);
     const bytes = gzipSync(outputFiles[0]?.contents ?? '', { level: 9 }).length;
-    console.log(`hearsay/client: ${bytes} bytes gzipped (at most 9800)`);
-    expect(bytes).toBeLessThanOrEqual(9_800);
+    console.log(`hearsay/client: ${bytes} bytes gzipped (at most 10000)`);
+    expect(bytes).toBeLessThanOrEqual(10_000);
   });
 
   test('it runs where there is nothing but what every platform has', async () => {

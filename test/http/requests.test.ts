@@ -349,10 +349,12 @@ test('whoever has a token for some keys learns nothing of others, and changes no
   }
 });
 
-/** They need what chance does not find: the id of another member, an invitation; and nobody is to leave. */
+/** They need what chance does not find: the id of another member, an invitation, a ticket; and nobody is to leave. */
 const NEVER_ANSWERED = new Set([
   'DELETE /v1/members/{node}',
   'POST /v1/leave',
   'DELETE /v1/tokens/{id}',
   'POST /v1/invitations/redeem',
+  'POST /v1/compare',
+  'GET /v1/backup-download',
 ]);
