@@ -144,3 +144,23 @@ export interface ViewedRows {
   readonly revision: number;
   readonly rows: readonly AgreedRow[];
 }
+
+/** What the table remembers of a write, so that it can answer a retry. */
+export interface Remembered {
+  readonly id: string;
+  readonly revision: number;
+  readonly result: 'done' | 'failed' | 'full';
+}
+
+/** What a step did to the table. Applied to an empty table, it can also hold a whole one. */
+export interface TableChanges {
+  readonly revision: number;
+  /** The revision of the newest forgotten outcome. */
+  readonly floor: number;
+  readonly rows: readonly RowChange[];
+  /** New outcomes, oldest first. */
+  readonly outcomes: readonly Remembered[];
+}
+
+/** The most attempts that a job can be given. */
+export const ATTEMPTS_MAX = 1_000_000;

@@ -1,0 +1,94 @@
+/** What each operation does to its row. These functions change nothing: the table stores their results. */
+import type { AgreedRow, JobRow, LeaseRow, Operation, RowId } from '../protocol/agreement.ts';
+
+export type Write = Exclude<Operation, { type: 'read' }>;
+
+/** The new row, null to delete it, or undefined if the operation's condition does not hold. */
+type Result = AgreedRow | null | undefined;
+
+const UNCLAIMED = { state: 'ready', ttlMs: 0, token: 0, owner: '' } as const;
+
+/** Returns the row that an operation names. A claim names none: the table chooses its job. */
+export function targetOf(operation: Exclude<Operation, { type: 'claim' }>): RowId {
+  const { type, name } = operation;
+  if (type === 'read') return operation;
+  if (type === 'put') return { kind: 'key', name };
+  if (type === 'acquire' || type === 'renew' || type === 'release') return { kind: 'lease', name };
+  return { kind: 'job', name, job: (operation as { job: string }).job };
+}
+
+/** After this many ms without a new version, the leader expires the row. Null if it has no timeout. */
+export const timeoutOf = (row: AgreedRow | null): number | null =>
+  row === null || row.kind === 'key' || row.ttlMs === 0 ? null : row.ttlMs;
+
+/** Returns the result of `operation` at `revision`. `row` is its target, or for a claim the oldest ready job. */
+export function resultOf(operation: Write, row: AgreedRow | null, revision: number): Result {
+  const { name } = operation;
+  switch (operation.type) {
+    case 'put': {
+      if (operation.version !== null && operation.version !== (row?.version ?? 0)) return undefined;
+      if (operation.value === null) return row === null && operation.version === null ? undefined : null;
+      // ⚑ agreed-version
+      return { kind: 'key', name, version: revision, value: operation.value };
+    }
+    case 'acquire': {
+      const { owner, ttlMs } = operation;
+      return row === null ? { kind: 'lease', name, version: revision, owner, ttlMs, token: revision } : undefined;
+    }
+    case 'enqueue': {
+      if (row !== null) return undefined;
+      const { job, value, attemptsMax, delayMs } = operation;
+      const fields = { job, value, added: revision, attempts: 0, attemptsMax, error: '' };
+      return { kind: 'job', name, version: revision, ...fields, ...waiting(delayMs) };
+    }
+    default:
+      return row === null || row.kind === 'key' ? undefined : changed(operation, row, revision);
+  }
+}
+
+const waiting = (delayMs: number): Pick<JobRow, keyof typeof UNCLAIMED> =>
+  delayMs > 0 ? { ...UNCLAIMED, state: 'delayed', ttlMs: delayMs } : UNCLAIMED;
+
+function changed(operation: Write, row: LeaseRow | JobRow, version: number): Result {
+  const job = row as JobRow;
+  switch (operation.type) {
+    case 'claim': {
+      const { owner, ttlMs } = operation;
+      return { ...job, version, state: 'claimed', attempts: job.attempts + 1, owner, ttlMs, token: version };
+    }
+    case 'requeue':
+      return job.state === 'dead' ? { ...job, ...UNCLAIMED, version, attempts: 0 } : undefined;
+    case 'discard':
+      return null;
+    case 'renew':
+    case 'extend':
+      return isHeld(row, operation.token) ? { ...row, version } : undefined;
+    case 'release':
+    case 'ack':
+      return isHeld(row, operation.token) ? null : undefined;
+    case 'nack':
+      return isHeld(row, operation.token) ? failed(job, version, operation.delayMs, operation.error) : undefined;
+    default:
+      return undefined;
+  }
+}
+
+// ⚑ agreed-token
+const isHeld = (row: LeaseRow | JobRow, token: number): boolean => token > 0 && row.token === token;
+
+function failed(job: JobRow, version: number, delayMs: number, error: string): JobRow {
+  // ⚑ agreed-dead
+  const isDead = job.attempts >= job.attemptsMax;
+  return { ...job, version, error, ...(isDead ? { ...UNCLAIMED, state: 'dead' } : waiting(delayMs)) };
+}
+
+/** Returns the row after its timeout has passed. */
+export function expired(row: AgreedRow, version: number): AgreedRow | null {
+  if (row.kind !== 'job') return null;
+  if (row.state === 'delayed') return { ...row, ...UNCLAIMED, version };
+  return failed(row, version, 0, 'The visibility timeout passed.');
+}
+
+/** Returns the row after a recovery. Its holder can neither renew nor release it, so it lasts until it expires. */
+export const renumbered = (row: AgreedRow, version: number): AgreedRow =>
+  row.kind === 'key' || row.token === 0 ? { ...row, version } : { ...row, version, token: -1 };

@@ -1,0 +1,255 @@
+/**
+ * The agreement table: its rows, its revision, and the outcomes of recent writes. It knows nothing of voters or time.
+ *
+ *     leader:  execute / expire / advance / renumber … → takeChanges()
+ *     voter:   apply(changes)
+ *     copy:    for (const part of splitChanges(table.whole(), bytesMax)) empty.apply(part)
+ *
+ * Rows are immutable, so answers, changes and views can share them.
+ */
+import { SortedMap } from '../../crdts/sorted-map.ts';
+import { changeOf } from '../protocol/agreement-codec.ts';
+import { TABLE_BYTES_MAX } from '../protocol/agreement.ts';
+import type {
+  AgreedRow,
+  AgreementRequest,
+  Answer,
+  JobRow,
+  Operation,
+  Remembered,
+  RowChange,
+  RowId,
+  RowKind,
+  TableChanges,
+} from '../protocol/agreement.ts';
+import { expired, renumbered, resultOf, targetOf, timeoutOf } from './table-operations.ts';
+import type { Write } from './table-operations.ts';
+import { bytesOf, changeBytesOf, keyOf, Rows } from './table-rows.ts';
+
+export const OUTCOMES_MAX = 10_000;
+
+/** Upper bounds of encoded sizes: of one outcome, and of `TableChanges` without rows and outcomes. */
+const OUTCOME_BYTES = 25;
+const HEAD_BYTES = 32;
+
+export interface TableLimits {
+  readonly tableBytes?: number;
+  readonly outcomes?: number;
+}
+
+const readyKeyOf = ({ name, added, job }: JobRow): string => `${name}\0${String(added).padStart(16, '0')}${job}`;
+
+export class Table {
+  readonly #rows = new Rows();
+  /** The ready jobs, by queue and age. */
+  readonly #ready = new SortedMap<JobRow>();
+  /** The claimed jobs by token, so that a remembered claim need not name its job. */
+  readonly #claimed = new Map<number, JobRow>();
+  readonly #outcomes = new Map<string, Remembered>();
+  /** The same outcomes, oldest first, from the index `#oldest`. */
+  #history: Remembered[] = [];
+  #oldest = 0;
+  #revision = 0;
+  #floor = 0;
+  /** No key has been deleted after this revision. */
+  #deletedAt = 0;
+  /** What has happened since `takeChanges`. */
+  readonly #changed = new Map<string, RowChange>();
+  #added: Remembered[] = [];
+  readonly #bytesMax: number;
+  readonly #outcomesMax: number;
+
+  constructor({ tableBytes = TABLE_BYTES_MAX, outcomes = OUTCOMES_MAX }: TableLimits = {}) {
+    this.#bytesMax = tableBytes;
+    this.#outcomesMax = outcomes;
+  }
+
+  /** Makes a table from a view, for a recovery. It remembers no outcomes. */
+  static of(rows: Iterable<AgreedRow>, revision: number, limits?: TableLimits): Table {
+    const table = new Table(limits);
+    table.apply({ revision, floor: revision, rows: Array.from(rows, (row) => changeOf(row, row)), outcomes: [] });
+    return table;
+  }
+
+  get revision(): number {
+    return this.#revision;
+  }
+
+  get rows(): Pick<Rows, 'bytes' | 'get' | 'range' | 'all' | 'counts'> {
+    return this.#rows;
+  }
+
+  /** Raises the revision. The leader calls it once per step, so that a step without requests has its own stamp. */
+  advance(): void {
+    this.#revision++;
+  }
+
+  /** Executes a valid request at most once. The answer must be held back until the step is decided. */
+  execute({ id, since, operation }: AgreementRequest): Answer {
+    if (operation.type === 'read') {
+      const row = this.#rows.get(operation);
+      return { type: 'outcome', isDone: row !== null, revision: ++this.#revision, row };
+    }
+    // ⚑ agreed-once
+    const known = this.#outcomes.get(id);
+    if (known !== undefined) return this.#answer(operation, known);
+    // ⚑ agreed-floor
+    const isForgotten = since < this.#floor;
+    // ⚑ agreed-ahead
+    const isAhead = since > this.#revision;
+    if (isForgotten || isAhead) return { type: 'forgotten', revision: this.#revision };
+    const revision = ++this.#revision;
+    // A refusal is remembered too, or a delayed copy of the request could succeed after the caller was refused.
+    const outcome = { id, revision, result: this.#write(operation) };
+    this.#remember(outcome);
+    this.#added.push(outcome);
+    if (this.#history.length - this.#oldest > this.#outcomesMax) this.#forget(this.#history[this.#oldest]!.revision);
+    return this.#answer(operation, outcome);
+  }
+
+  /** Ends a lease, a claim or a delay. Does nothing, and returns false, if the row has another version by now. */
+  expire(timed: RowId & { readonly version: number }): boolean {
+    const row = this.#rows.get(timed);
+    if (row?.version !== timed.version || timeoutOf(row) === null) return false;
+    this.#change(row, this.#fitted(row, expired(row, ++this.#revision)));
+    return true;
+  }
+
+  /** Continues at `revision`, which must be higher. Every row gets it as its version, and all outcomes are forgotten. */
+  renumber(revision: number): void {
+    this.#revision = revision;
+    this.#deletedAt = revision;
+    this.#forget(revision);
+    // ⚑ agreed-renumber
+    for (const row of this.#rows.all()) this.#change(row, renumbered(row, revision));
+  }
+
+  /** The rows that a new leader must time. Later ones appear in `takeChanges`. See `timeoutOf`. */
+  timedRows(): AgreedRow[] {
+    return this.#rows.all().filter((row) => timeoutOf(row) !== null);
+  }
+
+  /**
+   * Whether a caller that was refused at revision `after` should try again. Ask when it starts to wait, and whenever a
+   * row of that kind and name has changed. A deleted key leaves no trace, so the delete of another key can also count.
+   */
+  isWaitOver(kind: RowKind, name: string, after: number): boolean {
+    if (kind === 'job') return this.#oldestReady(name) !== null;
+    const row = this.#rows.get({ kind, name });
+    return kind === 'lease' ? row === null : (row?.version ?? this.#deletedAt) > after;
+  }
+
+  /** Returns what has changed since the last call. Changes that were passed to `apply` are not included. */
+  takeChanges(): TableChanges {
+    const rows = [...this.#changed.values()];
+    const outcomes = this.#added.filter(({ revision }) => revision > this.#floor);
+    this.#changed.clear();
+    this.#added = [];
+    return { revision: this.#revision, floor: this.#floor, rows, outcomes };
+  }
+
+  /** Stores the next step, or the next part of one, without executing anything. */
+  apply({ revision, floor, rows, outcomes }: TableChanges): void {
+    this.#revision = revision;
+    this.#deletedAt = revision;
+    this.#forget(floor);
+    for (const change of rows) this.#set(change, change.row);
+    for (const outcome of outcomes) this.#remember(outcome);
+  }
+
+  /** Returns the changes that turn an empty table into this one. Later operations do not affect them. */
+  whole(): TableChanges {
+    const rows = this.#rows.all().map((row) => changeOf(row, row));
+    return { revision: this.#revision, floor: this.#floor, rows, outcomes: this.#history.slice(this.#oldest) };
+  }
+
+  #write(operation: Write): Remembered['result'] {
+    const isClaim = operation.type === 'claim';
+    const row = isClaim ? this.#oldestReady(operation.name) : this.#rows.get(targetOf(operation));
+    const result = resultOf(operation, row, this.#revision);
+    if (result === undefined) return 'failed';
+    const next = this.#fitted(row, result);
+    if (this.#overflows(row, next)) return 'full';
+    const id = row ?? next;
+    if (id !== null) this.#change(id, next);
+    return 'done';
+  }
+
+  #overflows(row: AgreedRow | null, next: AgreedRow | null): boolean {
+    const growth = bytesOf(next) - bytesOf(row);
+    return growth > 0 && this.#rows.bytes + growth > this.#bytesMax;
+  }
+
+  /** A full table must still work off its jobs, so it omits their owners and error texts instead of growing. */
+  #fitted(row: AgreedRow | null, next: AgreedRow | null): AgreedRow | null {
+    return next?.kind === 'job' && this.#overflows(row, next) ? { ...next, owner: '', error: '' } : next;
+  }
+
+  #answer(operation: Operation, { revision, result }: Remembered): Answer {
+    if (result === 'full') {
+      const message = `The agreement table is full (${this.#bytesMax} bytes). Delete keys, or finish or discard jobs.`;
+      return { type: 'refused', code: 'AgreementFull', message };
+    }
+    const row = operation.type === 'claim' ? this.#claimed.get(revision) : this.#rows.get(targetOf(operation));
+    // An id that is reused for another queue must not reveal the first one's job.
+    return { type: 'outcome', isDone: result === 'done', revision, row: row?.name === operation.name ? row : null };
+  }
+
+  #oldestReady(queue: string): JobRow | null {
+    for (const [, row] of this.#ready.range(`${queue}\0`, `${queue}\u0001`)) return row;
+    return null;
+  }
+
+  #change(id: RowId, row: AgreedRow | null): void {
+    this.#set(id, row);
+    this.#changed.set(keyOf(id), changeOf(id, row));
+    if (row === null && id.kind === 'key') this.#deletedAt = this.#revision;
+  }
+
+  #set(id: RowId, row: AgreedRow | null): void {
+    const before = this.#rows.set(id, row);
+    if (before?.kind === 'job') {
+      if (before.state === 'ready') this.#ready.delete(readyKeyOf(before));
+      this.#claimed.delete(before.token);
+    }
+    if (row?.kind !== 'job') return;
+    if (row.state === 'ready') this.#ready.put(readyKeyOf(row), row);
+    if (row.token > 0) this.#claimed.set(row.token, row);
+  }
+
+  #remember(outcome: Remembered): void {
+    this.#outcomes.set(outcome.id, outcome);
+    this.#history.push(outcome);
+  }
+
+  #forget(floor: number): void {
+    this.#floor = floor;
+    for (; (this.#history[this.#oldest]?.revision ?? Infinity) <= floor; this.#oldest++) {
+      this.#outcomes.delete(this.#history[this.#oldest]!.id);
+    }
+    if (2 * this.#oldest <= this.#history.length) return;
+    this.#history = this.#history.slice(this.#oldest);
+    this.#oldest = 0;
+  }
+}
+
+/**
+ * Splits changes into at least one part, to be applied in order. A part encodes to at most `bytesMax`, unless it has a
+ * single row that is larger. No row exceeds 19 kB.
+ */
+export function splitChanges({ revision, floor, rows, outcomes }: TableChanges, bytesMax: number): TableChanges[] {
+  const empty = () => ({ revision, floor, rows: [] as RowChange[], outcomes: [] as Remembered[] });
+  const parts = [empty()];
+  let bytes = HEAD_BYTES;
+  const partFor = (size: number) => {
+    if (bytes > HEAD_BYTES && bytes + size > bytesMax) {
+      parts.push(empty());
+      bytes = HEAD_BYTES;
+    }
+    bytes += size;
+    return parts.at(-1)!;
+  };
+  for (const change of rows) partFor(changeBytesOf(change)).rows.push(change);
+  for (const outcome of outcomes) partFor(OUTCOME_BYTES).outcomes.push(outcome);
+  return parts;
+}
