@@ -42,7 +42,9 @@ test('each rule is carried out at a place that names it, or is left out by a mut
 });
 
 test('each file that a comment in the source names is there', () => {
-  const files = [...readdirSync(repository), ...filesIn('crdts', 'src', 'test', 'docs')].map((file) => join('/', file));
+  const files = [...readdirSync(repository), ...filesIn('crdts', 'src', 'bin', 'test', 'docs')].map((file) =>
+    join('/', file),
+  );
   const named = sources.flatMap((file) =>
     Array.from(read(file).matchAll(/^ *(?:\/?\*|\/\/).*/gm), ([comment]) => comment)
       .flatMap((comment) => comment.match(/[\w./-]+\.(?:ts|md)\b/g) ?? [])
