@@ -54,6 +54,27 @@ export type {
 export type { AppStore } from './store/app-store.ts';
 export type { OrderedStore, RangeOptions } from '../crdts/store.ts';
 export type { Storable, Value } from '../crdts/value.ts';
+export type {
+  AddJobOptions,
+  AgreedKey,
+  AgreedReadOptions,
+  AgreedUpdate,
+  AgreedValue,
+  CallOptions,
+  Coordinating,
+  HeldLock,
+  Job,
+  Lease,
+  LeaseHandle,
+  LeaseHolder,
+  LeaseOptions,
+  LockOptions,
+  Queue,
+  QueueCounts,
+  QueuedJob,
+  QueueWorker,
+  WorkOptions,
+} from './coordination/coordination.ts';
 export type { DetectorOptions } from './cluster/detector.ts';
 export type { MemberEntry, MemberStatus } from './cluster/membership.ts';
 export type { ListedToken, TokenEntry } from './cluster/tokens.ts';

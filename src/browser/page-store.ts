@@ -34,6 +34,7 @@ import type { Watch, WatchOptions } from '../store/watch.ts';
 import { notInBrowser } from './config.ts';
 import { until } from './following.ts';
 import { inspectorBy } from './inspector.ts';
+import { callLazily, lazyHandle } from './page-coordination.ts';
 import { PageWatch } from './page-watch.ts';
 import type * as Seal from './seal.ts';
 import { type OpenStore, TabCoordinator } from './tab-coordinator.ts';
@@ -185,6 +186,24 @@ export class PageStore extends Handles<Write> implements Shown {
   #hear(word: PresenceWord): void {
     this.#at.emitter.emitSafely('presence', word);
     if (this.#closing === undefined) this.#words.postMessage(word);
+  }
+
+  // ---------------------------------------------------------------- agreed keys, locks and queues
+
+  agreed(key: string): unknown {
+    return lazyHandle(this.#at.host.slot, 'agreed', key);
+  }
+
+  lock(...values: unknown[]): unknown {
+    return callLazily(this.#at.host.slot, 'lock', values);
+  }
+
+  lease(name: string): unknown {
+    return lazyHandle(this.#at.host.slot, 'lease', name);
+  }
+
+  queue(name: string): unknown {
+    return lazyHandle(this.#at.host.slot, 'queue', name);
   }
 
   // ---------------------------------------------------------------- backup, export and import
@@ -341,7 +360,9 @@ export class PageStore extends Handles<Write> implements Shown {
     this.#at.host.isClosed = true;
     for (const watch of [...this.#pageWatches]) watch.end();
     for (const wake of [...this.#enders]) wake();
+    const { coordination } = this.#at.host.slot;
     try {
+      if (coordination) await coordination.close();
       await this.#at.close();
     } finally {
       this.#words.close();

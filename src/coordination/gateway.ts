@@ -30,4 +30,8 @@ export interface Environment {
   random(): number;
   /** 32 random hexadecimal digits. */
   id(): string;
+  /** Keeps the process running until the returned function is called. */
+  keepAlive?(): () => void;
+  /** Reports an error of a worker that has no `onError`. */
+  warn?(text: string, error: unknown): void;
 }

@@ -13,6 +13,9 @@ interface Open {
   error: unknown;
 }
 
+/** True while the function of any store's `batch()` runs. */
+export let isComposing = false;
+
 export class Drafting {
   readonly #base: DraftBase;
   #open: Open | null = null;
@@ -42,6 +45,7 @@ export class Drafting {
     }
     const open: Open = { draft: new Draft(this.#base), hasFailed: false, error: undefined };
     this.#open = open;
+    isComposing = true;
     try {
       this.#attempt(() => refuseAsynchronous(compose()));
       // Rethrow even if `compose` caught the error, because the draft holds a partial operation.
@@ -49,6 +53,7 @@ export class Drafting {
       return open.draft.edits;
     } finally {
       this.#open = null;
+      isComposing = false;
       open.draft.end();
     }
   }

@@ -5,6 +5,8 @@
 import type { Edit, Engine } from '../../crdts/engine.ts';
 import type { Path } from '../../crdts/path.ts';
 import type { Key } from '../../crdts/store.ts';
+import type { Coordination } from '../coordination/coordination.ts';
+import type { Gateway } from '../coordination/gateway.ts';
 import type { SignIn } from '../node/sign-in.ts';
 import type { Write } from '../node/write.ts';
 import type { FileAccess } from './file-access.ts';
@@ -38,6 +40,10 @@ export interface ObserverSlot {
   store?: object;
   observer?: Observer;
   files?: FileAccess;
+  /** Present once agreed keys, locks or queues have been used. */
+  coordination?: Coordination;
+  /** Reaches the agreement table. It is called for every request, so it must be cheap after the first call. */
+  agreement?: () => Promise<Gateway>;
   /** Durably deletes a stored key that is not a record. For `hearsay/accounts`. */
   forget?: (key: Key) => Promise<void>;
   /** In a page: the latest connection options from any tab, as JSON. */

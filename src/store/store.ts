@@ -16,6 +16,7 @@ import { checkPresence } from '../node/checks.ts';
 import type { Replication, Write } from '../node/write.ts';
 import { checkPrefixes, type Config } from '../node/options.ts';
 import { type ExportedItem, exportedItems, type ImportResult, importItems } from '../backup/export.ts';
+import type { Coordinating } from '../coordination/coordination.ts';
 import type { Snapshot, Storage } from '../storage/contract.ts';
 import type { AgreementOperator } from '../coordination/operator.ts';
 import type { Sighting } from '../discovery/contract.ts';
@@ -485,6 +486,18 @@ export class Store extends Handles<Write> {
     this.#node.share(word);
   }
 
+  // ---------------------------------------------------------------- agreed keys, locks and queues
+  // coordinating.ts defines these, so that they add nothing to the code that web pages load.
+
+  /** Returns a handle for a linearizable key, with compare-and-set. See docs/guides/AGREEMENT.md. */
+  declare readonly agreed: Coordinating['agreed'];
+  /** Runs a function while holding a lease that no other caller in the cluster holds. */
+  declare readonly lock: Coordinating['lock'];
+  /** Returns a handle for the lease that `lock` uses, to hold it without a function or to see who holds it. */
+  declare readonly lease: Coordinating['lease'];
+  /** Returns a handle for a work queue with at-least-once delivery. */
+  declare readonly queue: Coordinating['queue'];
+
   // ---------------------------------------------------------------- backups
 
   /**
@@ -831,7 +844,9 @@ export class Store extends Handles<Write> {
   async #close(): Promise<void> {
     this.#node.stopWriting();
     this.#stop(null);
+    const { coordination } = this.#host.slot;
     try {
+      if (coordination) await coordination.close();
       await this.#served?.close();
     } finally {
       await this.#node.close().finally(() => this.#served?.sync.close());

@@ -1,0 +1,57 @@
+/**
+ * Gives a store `agreed`, `lock`, `lease` and `queue`. On Node, `open` adds them. A page loads this file on first use
+ * (page-coordination.ts).
+ */
+import { HearsayError } from '../../crdts/error.ts';
+import { type Coordinating, type Coordination, coordinate } from '../coordination/coordination.ts';
+import { systemEnvironment } from '../coordination/system.ts';
+import { fitText } from '../protocol/agreement-check.ts';
+import { isComposing } from './drafting.ts';
+import type { ObserverSlot } from './observer.ts';
+import type { Store } from './store.ts';
+
+/** The coordination itself is made on first use. */
+export function withCoordination(store: Store): Store {
+  const { slot } = (store as unknown as { host: { slot: ObserverSlot } }).host;
+  const methods: Coordinating = {
+    agreed: (key) => coordinationOf(slot).agreed(key),
+    lock: (name, run, options) => coordinationOf(slot).lock(name, run, options),
+    lease: (name) => coordinationOf(slot).lease(name),
+    queue: (name) => coordinationOf(slot).queue(name),
+  };
+  return Object.assign(store, methods);
+}
+
+type Methods = Readonly<Record<string, (...values: unknown[]) => unknown>>;
+
+/** Carries out a page's call: `store[kind](...values)`, or with `name`, that method of the handle `store[kind](name)`. */
+export function invoke(
+  slot: ObserverSlot,
+  wasComposing: boolean,
+  kind: keyof Coordinating,
+  values: unknown[],
+  name?: string,
+  method?: string,
+): unknown {
+  if (wasComposing) throw inBatch();
+  const make = (coordinationOf(slot) as unknown as Methods)[kind]!;
+  return method === undefined ? make(...values) : (make(name) as Methods)[method]!(...values);
+}
+
+function coordinationOf(slot: ObserverSlot): Coordination {
+  const gateway = async () => {
+    if (slot.agreement !== undefined) return slot.agreement();
+    throw new HearsayError('AgreementOff', 'This store has no connection to the voters.');
+  };
+  return (slot.coordination ??= coordinate(gateway, systemEnvironment, {
+    owner: fitText((slot.store as Store).status().name),
+    guard: () => {
+      if (isComposing) throw inBatch();
+    },
+  }));
+}
+
+function inBatch(): HearsayError {
+  const text = 'Agreed keys, locks and queues cannot be part of a batch. Call them before or after batch().';
+  return new HearsayError('BatchNotSynchronous', text);
+}
