@@ -50,6 +50,8 @@ export class PageStore extends Handles<Write> implements Shown {
   /** A page does not accept connections. */
   readonly port = null;
   readonly address = null;
+  /** Only members operate the voters. */
+  declare readonly agreement: undefined;
   readonly #pageWatches = new Set<PageWatch>();
   /** Called when the store closes. */
   readonly #enders = new Set<() => void>();
