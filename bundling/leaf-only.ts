@@ -24,6 +24,8 @@ const NULL_FIELDS: Readonly<Record<string, readonly string[]>> = {
   'replica.ts': ['this.#memberParts', 'this.#writerIds', 'this.#baseMaker', 'this.#links.parking', 'this.wallClock'],
   'round.ts': ['this.#paths', 'this.#alivePaths', 'this.#whole'],
   'sender.ts': ['this.answers'],
+  // A page never listens.
+  'store.ts': ['this.#served'],
 };
 
 export function leafOnly(): Plugin {

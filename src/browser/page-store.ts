@@ -14,6 +14,9 @@ import { checkPresence } from '../node/checks.ts';
 import type { Config } from '../node/options.ts';
 import type { Replication, Write } from '../node/write.ts';
 import type { PresenceWord } from '../protocol/terms.ts';
+import type { Coordinating, QueueWorker } from '../coordination/coordination.ts';
+import type { PageCall } from '../store/coordinating.ts';
+import { isComposing } from '../store/drafting.ts';
 import type { DestroyOptions } from '../store/destroying.ts';
 import type { Inspector } from '../store/inspector.ts';
 import type { WritingHost } from '../store/store-host.ts';
@@ -34,7 +37,6 @@ import type { Watch, WatchOptions } from '../store/watch.ts';
 import { notInBrowser } from './config.ts';
 import { until } from './following.ts';
 import { inspectorBy } from './inspector.ts';
-import { callLazily, lazyHandle } from './page-coordination.ts';
 import { PageWatch } from './page-watch.ts';
 import type * as Seal from './seal.ts';
 import { type OpenStore, TabCoordinator } from './tab-coordinator.ts';
@@ -192,20 +194,48 @@ export class PageStore extends Handles<Write> implements Shown {
 
   // ---------------------------------------------------------------- agreed keys, locks and queues
 
-  agreed(key: string): unknown {
-    return lazyHandle(this.#at.host.slot, 'agreed', key);
+  agreed(...values: unknown[]): unknown {
+    return this.#handle('agreed', values);
+  }
+
+  lease(...values: unknown[]): unknown {
+    return this.#handle('lease', values);
+  }
+
+  queue(...values: unknown[]): unknown {
+    return this.#handle('queue', values);
   }
 
   lock(...values: unknown[]): unknown {
-    return callLazily(this.#at.host.slot, 'lock', values);
+    return this.#coordinate('lock', values);
   }
 
-  lease(name: string): unknown {
-    return lazyHandle(this.#at.host.slot, 'lease', name);
+  /** Stands in for a handle. It lacks `then`, symbols and the marks that frameworks look for, such as `__v_raw`. */
+  #handle(kind: keyof Coordinating, given: unknown[]): unknown {
+    return new Proxy(
+      {},
+      {
+        get: (_, method) =>
+          /^then|[\W_]/.test(String(method))
+            ? undefined
+            : (...values: unknown[]) => this.#coordinate(kind, given, method, values),
+      },
+    );
   }
 
-  queue(name: string): unknown {
-    return lazyHandle(this.#at.host.slot, 'queue', name);
+  /**
+   * Loads the code on first use, so invalid arguments reject instead of throwing. The promise also stands in for a
+   * worker and for a watch.
+   */
+  #coordinate(...values: PageCall): unknown {
+    const wasComposing = isComposing;
+    const result = import('../store/coordinating.ts').then((loaded) => loaded.invoke(this, wasComposing, values));
+    return Object.assign(result, {
+      stop: async () => ((await result) as QueueWorker).stop(),
+      async *[Symbol.asyncIterator]() {
+        yield* (await result) as AsyncIterable<unknown>;
+      },
+    });
   }
 
   // ---------------------------------------------------------------- backup, export and import

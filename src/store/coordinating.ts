@@ -1,6 +1,6 @@
 /**
  * Gives a store `agreed`, `lock`, `lease` and `queue`. On Node, `open` adds them. A page loads this file on first use
- * (page-coordination.ts).
+ * (page-store.ts).
  */
 import { HearsayError } from '../../crdts/error.ts';
 import { type Coordinating, type Coordination, coordinate } from '../coordination/coordination.ts';
@@ -12,7 +12,7 @@ import type { Store } from './store.ts';
 
 /** The coordination itself is made on first use. */
 export function withCoordination(store: Store): Store {
-  const { slot } = (store as unknown as { host: { slot: ObserverSlot } }).host;
+  const slot = slotOf(store);
   const methods: Coordinating = {
     agreed: (key) => coordinationOf(slot).agreed(key),
     lock: (name, run, options) => coordinationOf(slot).lock(name, run, options),
@@ -24,19 +24,17 @@ export function withCoordination(store: Store): Store {
 
 type Methods = Readonly<Record<string, (...values: unknown[]) => unknown>>;
 
-/** Carries out a page's call: `store[kind](...values)`, or with `name`, that method of the handle `store[kind](name)`. */
-export function invoke(
-  slot: ObserverSlot,
-  wasComposing: boolean,
-  kind: keyof Coordinating,
-  values: unknown[],
-  name?: string,
-  method?: string,
-): unknown {
+/** `store[kind](...given)`, or `store[kind](...given)[method](...values)`. */
+export type PageCall = [kind: keyof Coordinating, given: unknown[], method?: string | symbol, values?: unknown[]];
+
+/** Carries out a page's call. A handle's stand-in has every method, and those that the handle lacks do nothing. */
+export function invoke(store: object, wasComposing: boolean, [kind, given, method, values]: PageCall): unknown {
   if (wasComposing) throw inBatch();
-  const make = (coordinationOf(slot) as unknown as Methods)[kind]!;
-  return method === undefined ? make(...values) : (make(name) as Methods)[method]!(...values);
+  const result = (coordinationOf(slotOf(store)) as unknown as Methods)[kind]!(...given);
+  return values === undefined ? result : (result as Methods)[method as string]?.(...values);
 }
+
+const slotOf = (store: object): ObserverSlot => (store as { host: { slot: ObserverSlot } }).host.slot;
 
 function coordinationOf(slot: ObserverSlot): Coordination {
   const gateway = async () => {
