@@ -55,6 +55,7 @@ describe('TypeScript in the documents', () => {
   /** The line that a snippet prints; null for one that prints nothing. The first goes on watching for ever after it. */
   const expected: readonly (readonly [document: string, line: string | null])[] = [
     ['README.md', "hello [ 'milk' ]"],
+    ['docs/guides/AGREEMENT.md', 'true false'],
     ['docs/guides/APPS.md', '[ 0, 2 ]'],
     ['docs/guides/APPS.md', "[ 'Rice', 'Tea' ]"],
     ['docs/guides/APPS.md', 'tea'],

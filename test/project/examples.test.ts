@@ -56,4 +56,19 @@ describe('the examples', () => {
     expect(output).toContain('QuorumNotReached: 1 of 2 have it');
     expect(output).toContain('the next order, in the kitchen: paid');
   });
+
+  test('06-unique-names has one winner, and all machines know the same one', async () => {
+    const output = await outputOf('06-unique-names');
+    expect(output).toContain('winners: 1');
+    expect(output).toMatch(/on each machine: \[(\{"user":\d\}),\1,\1\]/);
+  });
+
+  test('07-cron-job writes each report once', async () => {
+    const nights = (await outputOf('07-cron-job')).match(/2030-01-\d\d/g);
+    expect(nights).toEqual(['2030-01-01', '2030-01-02', '2030-01-03']);
+  });
+
+  test('08-stock sells and ships exactly what there is', async () => {
+    expect(await outputOf('08-stock')).toBe('sold: 5 of 12 orders, left: 0\nshipped: 5\n');
+  });
 });
