@@ -1,10 +1,11 @@
 /**
- * Removes what a browser keeps of a store: its database, the database of its files (files/page-database.ts), and its
- * entries in `localStorage` (rescue.ts, kept-token.ts).
+ * Removes what a browser keeps of a store: its database, the databases of its files (files/page-database.ts) and of
+ * its agreed rows (agreement.ts), and its entries in `localStorage` (rescue.ts, kept-token.ts).
  */
 import { answered, denied } from '../storage/indexeddb/indexeddb-frames.ts';
 import { checkSent, type DestroyOptions, eraseOnce, refuseClosed } from '../store/destroying.ts';
 import type { Emitter } from '../store/emitter.ts';
+import type { ObserverSlot } from '../store/observer.ts';
 import type { StoreEvents, StoreStatus } from '../store/store.ts';
 import { placeOf } from './kept-token.ts';
 import type { MovingHost } from './moving-host.ts';
@@ -46,6 +47,17 @@ async function abandonIfSent(tabs: Tabs, name: string): Promise<void> {
 }
 
 const filesOf = (name: string): string => `hearsay files: ${name}`;
+const viewsOf = (name: string): string => `hearsay agreed: ${name}`;
+
+/** Starts agreement if the page has saved agreed rows, so that it removes those that its token stops covering. */
+export async function guardViews(slot: ObserverSlot): Promise<void> {
+  try {
+    const { name } = slot.files!;
+    if (name && (await indexedDB.databases()).some((each) => each.name === viewsOf(name))) await slot.agreement!();
+  } catch {
+    // Nothing can read the rows before agreement starts, and it then removes them.
+  }
+}
 
 /** Returns the number of uploads and deletes of files that no member has, even if the page has not loaded `hearsay/files`. */
 async function uploadCountOf(name: string): Promise<number> {
@@ -79,7 +91,9 @@ async function erase(name: string): Promise<void> {
     // `localStorage` is denied or missing, so it holds nothing.
   }
   try {
-    await Promise.all([filesOf(name), `hearsay: ${name}`].map((each) => answered(indexedDB.deleteDatabase(each))));
+    await Promise.all(
+      [filesOf(name), viewsOf(name), `hearsay: ${name}`].map((each) => answered(indexedDB.deleteDatabase(each))),
+    );
   } catch (error) {
     throw denied(name, 'IndexedDB', error);
   }

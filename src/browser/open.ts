@@ -66,6 +66,8 @@ export async function open(options: OpenOptions): Promise<Store> {
       return seal === null || token === null ? dialInTheOpen : seal.sealedDial(dialSocket, token, self);
     },
   };
+  slot.agreement = async () => (await import('./agreement.ts')).gatewayOf(slot);
+  void seal?.guardViews(slot);
   return opened(store as Store);
 }
 

@@ -11,7 +11,7 @@ import { browserPrimitives } from './primitives.ts';
 
 export { SignIn, userOf } from '../node/sign-in.ts';
 export { checkAllSent, destroyStore } from '../store/destroying.ts';
-export { destroyPage } from './erase.ts';
+export { destroyPage, guardViews } from './erase.ts';
 export { invitedToken } from './invitation.ts';
 export { TokenRelay } from './token-relay.ts';
 

@@ -1,4 +1,7 @@
-/** Sets up files for a store on Node. A member stores, serves and frees contents. A leaf dials members for them. */
+/**
+ * Sets up files for a store on Node. A member stores, serves and frees contents. A leaf dials members for them, and in
+ * the same way for agreement.
+ */
 import type { Token } from '../auth/token.ts';
 import { FileContents } from '../node/file-contents.ts';
 import { FileServer } from '../node/file-server.ts';
@@ -9,13 +12,16 @@ import { FILES_QUERY } from '../protocol/files.ts';
 import type { DialOnce } from '../transport/contract.ts';
 import { type SealSelf, sealedDial } from '../transport/seal.ts';
 import { dialWebSocket } from '../transport/ws.ts';
+import { startLeafAgreement } from './leaf-agreement.ts';
 import type { ObserverSlot } from './observer.ts';
 
 /** Returns the server for file connections, or null on a leaf. It stops when the store closes. */
 export function startFiles(slot: ObserverSlot, node: Node, config: Config): FileServer | null {
   const { role, key, pace, logger } = config;
   if (role === 'leaf') {
-    slot.files = { dial: async (self) => dialAs(slot.signIn?.token ?? null, self) };
+    const dial = async (self: () => SealSelf): Promise<DialOnce> => dialAs(slot.signIn?.token ?? null, self);
+    slot.files = { dial };
+    startLeafAgreement(slot, node, dial);
     return null;
   }
   const contents = new FileContents(node);

@@ -1,0 +1,77 @@
+/** Keeps one range of a leaf's view current, through one member after another, until it is stopped. */
+import { HearsayError } from '../../../crdts/error.ts';
+import { Rows } from '../../agreement/table-rows.ts';
+import { TABLE_BYTES_MAX } from '../../protocol/agreement.ts';
+import type { RowRange, ViewedRows } from '../../protocol/agreement.ts';
+import type { Channel } from './channel.ts';
+import { isTokenError } from './members.ts';
+import type { Members } from './members.ts';
+import { Changes } from './waiting.ts';
+
+export class Following {
+  /** Notified when rows have arrived, and when `error` is set. */
+  readonly changes = new Changes();
+  /** The calls that use the range. */
+  userCount = 0;
+  usedMs = 0;
+  /** Whether a member has sent the rows at least once. */
+  hasArrived = false;
+  /** Why it has ended by itself. */
+  error: unknown;
+  readonly #stopped = new AbortController();
+  readonly #range: RowRange;
+  readonly #changed: (viewed: ViewedRows) => void;
+
+  constructor(range: RowRange, members: Members, changed: (viewed: ViewedRows) => void) {
+    this.#range = range;
+    this.#changed = changed;
+    this.#run(members).catch((error: unknown) => {
+      this.error = error;
+      this.changes.notify();
+    });
+  }
+
+  stop(): void {
+    this.#stopped.abort();
+  }
+
+  async #run(members: Members): Promise<void> {
+    const { signal } = this.#stopped;
+    for (;;) {
+      try {
+        await this.#follow((await members.channel(signal, Infinity))!);
+      } catch (error) {
+        // Like other local reads, a watch outlasts a sign-in.
+        if (!isTokenError(error) && (error as HearsayError).code !== 'TokenRequired') throw error;
+        await members.changes.next(signal);
+      }
+    }
+  }
+
+  /** Resolves when the connection ends, or the following stops. */
+  #follow(channel: Channel): Promise<void> {
+    const { signal } = this.#stopped;
+    const rows = new Rows();
+    return new Promise((resolve, reject) => {
+      signal.throwIfAborted();
+      const end = (error?: HearsayError): void => {
+        cancel();
+        if (error === undefined) resolve();
+        else reject(error);
+      };
+      const cancel = channel.start({ type: 'watch', range: this.#range }, (reply) => {
+        if (reply.type === 'failed') return end(new HearsayError(reply.code, reply.message));
+        if (reply.type !== 'rows') return end();
+        rows.apply(reply.changes);
+        // New rows can arrive before the deletes that made room for them.
+        if (rows.bytes > 2 * TABLE_BYTES_MAX)
+          return end(new HearsayError('Malformed', 'The member sent too many rows.'));
+        if (!reply.isLast) return;
+        this.hasArrived = true;
+        this.#changed({ revision: reply.revision, rows: rows.all() });
+        this.changes.notify();
+      });
+      signal.onabort = () => end();
+    });
+  }
+}

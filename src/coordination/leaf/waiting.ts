@@ -1,0 +1,31 @@
+/** Lets async code wait until some state has changed. */
+export class Changes {
+  readonly #waiters = new Set<() => void>();
+
+  notify(): void {
+    for (const wake of this.#waiters) wake();
+  }
+
+  /** Resolves at the next `notify`, or after `ms`. Rejects with the signal's reason. */
+  next(signal: AbortSignal, ms = Infinity): Promise<void> {
+    return new Promise((resolve, reject) => {
+      signal.throwIfAborted();
+      const wake = (): void => {
+        clearTimeout(timer);
+        this.#waiters.delete(wake);
+        signal.removeEventListener('abort', wake);
+        if (signal.aborted) reject(signal.reason);
+        else resolve();
+      };
+      const timer = ms === Infinity ? undefined : setTimeout(wake, ms);
+      this.#waiters.add(wake);
+      signal.addEventListener('abort', wake);
+    });
+  }
+
+  /** Waits until `isDone` returns true, but no longer than `ms`. */
+  async until(isDone: () => boolean, signal: AbortSignal, ms = Infinity): Promise<void> {
+    const endMs = performance.now() + ms;
+    while (!isDone() && performance.now() < endMs) await this.next(signal, endMs - performance.now());
+  }
+}
