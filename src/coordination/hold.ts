@@ -61,6 +61,12 @@ export class Hold {
     return !this.#holding.signal.aborted;
   };
 
+  /** Stops renewing, for a holder that has finished. The signal does not abort. */
+  end(): void {
+    this.#holding.abort(null);
+    this.#using.end();
+  }
+
   /** Stops renewing, and aborts the signal with `LeaseLost`. Only the first call counts. */
   lose(why: string): void {
     if (this.#holding.signal.aborted) return;

@@ -98,20 +98,20 @@ export function agreedKey<T>(caller: Caller, name: string): AgreedKey<T> {
       checkFunction('change', change);
       const { timeoutMs = UPDATE_MS } = options;
       const task = caller.timedTask(`an update of ${JSON.stringify(name)}`, { timeoutMs, signal: options.signal });
-      const { signal } = task;
+      const each = { signal: task.signal, timeoutMs: options.timeoutMs };
       try {
-        let row = await read({ signal });
+        let row = await read(each);
         for (let conflicts = 1; ; conflicts++) {
           const { value, version } = valueOf(row, false);
           const changed = await task.race(Promise.resolve(change(value)));
           // `change` may have modified its argument.
           if (changed === undefined) return { value: valueOf(row, false).value, version, isChanged: false };
-          const outcome = await put(version, encoded(changed), { signal });
+          const outcome = await put(version, encoded(changed), each);
           if (outcome.isDone) return { value: changed, version: outcome.revision, isChanged: true };
           row = outcome.row;
           if (conflicts < 3) continue;
           await task.backOff(conflicts - 2, 4, 250);
-          row = await read({ signal });
+          row = await read(each);
         }
       } finally {
         task.end();

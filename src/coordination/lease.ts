@@ -38,7 +38,7 @@ export interface LockOptions extends LeaseOptions {
 export interface HeldLock {
   /** The fencing token. Each later holder has a greater one. */
   readonly token: number;
-  /** Aborts with `LeaseLost` when the lease ends, and with `StorageClosed` when the store closes. */
+  /** Aborts with `LeaseLost` when the lease is lost, and with `StorageClosed` when the store closes. */
   readonly signal: AbortSignal;
   /** Checks the clocks, without a request. After a pause, it is false before any timer has aborted the signal. */
   readonly isHeld: () => boolean;
@@ -46,7 +46,7 @@ export interface HeldLock {
 
 /** A lease that is renewed until it is released or lost. */
 export interface Lease extends HeldLock, AsyncDisposable {
-  /** Never rejects: a lease that cannot be released expires. Idempotent. */
+  /** Aborts the signal. Never rejects: a lease that cannot be released expires. Idempotent. */
   readonly release: () => Promise<void>;
 }
 
@@ -72,12 +72,17 @@ export function leaseHandle(caller: Caller, name: string): LeaseHandle {
   checkName(name);
   const range = { kind: 'lease', name } as const;
   const take = async (options: LockOptions): Promise<Lease> => {
-    const lease = await acquire(caller, name, options);
-    if (lease.signal.aborted) await lease.release();
-    lease.signal.throwIfAborted();
+    const grant = await acquire(caller, name, options);
+    const { signal, isHeld } = grant.hold;
+    const release = (): Promise<void> => {
+      grant.hold.lose('it was released');
+      return grant.release();
+    };
+    if (signal.aborted) await release();
+    signal.throwIfAborted();
     // No function will return and release it, so closing does.
-    lease.signal.addEventListener('abort', () => void lease.release());
-    return lease;
+    signal.addEventListener('abort', () => void release());
+    return { token: grant.token, signal, isHeld, release, [Symbol.asyncDispose]: release };
   };
   return {
     acquire: (options = {}) => caller.track(take({ ...options, ifAvailable: false })),
@@ -112,7 +117,8 @@ export async function lock<Result>(
 ): Promise<Result> {
   checkName(name);
   checkFunction('run', run);
-  const { token, signal, isHeld, release } = await acquire(caller, name, options, options.signal);
+  const { token, hold, release } = await acquire(caller, name, options, options.signal);
+  const { signal, isHeld } = hold;
   const throwIfOver = (): void => {
     isHeld();
     signal.throwIfAborted();
@@ -131,8 +137,14 @@ export async function lock<Result>(
   }
 }
 
+interface Grant {
+  readonly token: number;
+  readonly hold: Hold;
+  readonly release: () => Promise<void>;
+}
+
 /** `stop` aborts the lease's signal without ending the lease. */
-async function acquire(caller: Caller, name: string, options: LockOptions, stop?: AbortSignal): Promise<Lease> {
+async function acquire(caller: Caller, name: string, options: LockOptions, stop?: AbortSignal): Promise<Grant> {
   const { ttlMs = TTL_MS, owner = caller.owner, ifAvailable = false } = options;
   caller.enter(options);
   checkTtl('ttlMs', ttlMs);
@@ -149,8 +161,8 @@ async function acquire(caller: Caller, name: string, options: LockOptions, stop?
         const outcome = await call.send({ signal: task.signal });
         if (outcome.isDone) {
           const hold = new Hold(caller, call, { type: 'renew', name, token: outcome.revision }, ttlMs, stop);
-          const lease = await begin(caller, name, outcome, hold, task);
-          if (lease !== null) return lease;
+          const grant = await begin(caller, name, outcome, hold, task);
+          if (grant !== null) return grant;
           if (++lateGrants < LATE_GRANTS_MAX) continue;
           const text = `The lease ${JSON.stringify(name)} expires before its grant arrives. Increase ttlMs.`;
           throw new HearsayError('LeaseLost', text, { name, ttlMs });
@@ -173,22 +185,22 @@ async function acquire(caller: Caller, name: string, options: LockOptions, stop?
 }
 
 /** Returns null, and releases the lease, if it cannot be trusted any more. */
-async function begin(caller: Caller, name: string, grant: Outcome, hold: Hold, task: Task): Promise<Lease | null> {
-  const token = grant.revision;
+async function begin(caller: Caller, name: string, outcome: Outcome, hold: Hold, task: Task): Promise<Grant | null> {
+  const token = outcome.revision;
   let releasing: Promise<void> | undefined;
   const release = (): Promise<void> => {
     // The holder must stop trusting the lease before another can get it.
-    hold.lose('it was released');
+    hold.end();
     return (releasing ??= caller.track(sendRelease(caller, name, token)));
   };
   let isUsable = false;
   try {
-    // A repeated request gets the row of today, which may belong to a later holder.
-    isUsable = holderOf(grant.row)?.token === token && (await task.race(hold.begin()));
+    // A repeated request gets the current row, which may belong to a later holder.
+    isUsable = holderOf(outcome.row)?.token === token && (await task.race(hold.begin()));
   } finally {
     if (!isUsable) void release();
   }
-  return isUsable ? { token, signal: hold.signal, isHeld: hold.isHeld, release, [Symbol.asyncDispose]: release } : null;
+  return isUsable ? { token, hold, release } : null;
 }
 
 async function sendRelease(caller: Caller, name: string, token: number): Promise<void> {

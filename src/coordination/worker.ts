@@ -188,7 +188,7 @@ class Worker<T> {
       ending = { type: 'nack', ...target, delayMs, error: textOf(error) };
       if (!signal.aborted || !hasCode(error, ['StorageClosed'])) this.#report(error, job);
     }
-    hold.lose('its handler has finished');
+    hold.end();
     try {
       const timeoutMs = Math.max(TIMEOUT_MS, Math.min(visibilityMs, VISIBILITY_MS));
       const { isDone } = await new Call(this.#caller, ending).send({ isLate: true, timeoutMs });

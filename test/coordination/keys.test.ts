@@ -1,0 +1,202 @@
+/** Agreed keys, and the retries that every call shares. */
+import { beforeEach, describe, expect, test } from 'vitest';
+import { HearsayError } from '../../crdts/error.ts';
+import type { AgreedKey, Coordination } from '../../src/coordination/coordination.ts';
+import { collect, executedButLost, observe, type Script, silent, unavailable, Voters } from './harness.ts';
+
+let voters: Voters;
+let store: Coordination;
+let key: AgreedKey<number>;
+beforeEach(() => {
+  voters = new Voters({ outcomes: 4 });
+  store = voters.connect();
+  key = store.agreed('k');
+});
+
+const refused: Script = () => ({ type: 'refused', code: 'NotPermitted', message: 'No.' });
+
+describe('a call', () => {
+  test('keeps its id and since through an election, and is executed once', async () => {
+    voters.next.push(executedButLost, ...Array<Script>(12).fill(unavailable));
+    const created = observe(key.create(1));
+    await voters.clock.run(3000);
+    expect(created).toEqual({ state: 'done', value: true });
+    expect(voters.requests).toEqual(Array(14).fill(voters.requests[0]));
+    expect(voters.clock.timers.size).toBe(0);
+  });
+
+  test('fails with NoMajority after 3 s if no try was executed, without a busy loop', async () => {
+    voters.script = unavailable;
+    const created = observe(key.create(1));
+    await voters.clock.run(2999);
+    expect(created.state).toBe('pending');
+    await voters.clock.run(1);
+    expect(created.state).toBe('NoMajority');
+    expect(voters.requests.length).toBeLessThan(35);
+    expect(voters.clock.timers.size).toBe(0);
+  });
+
+  test('waits for the try that is on its way before it reports NoMajority', async () => {
+    voters.script = async (...given) => voters.clock.sleep(4000).then(() => unavailable(...given));
+    const created = observe(key.create(1));
+    await voters.clock.run(3999);
+    expect(created.state).toBe('pending');
+    await voters.clock.run(1);
+    expect(created.state).toBe('NoMajority');
+  });
+
+  test('outlasts a longer outage with timeoutMs', async () => {
+    voters.script = unavailable;
+    const created = observe(key.create(1, { timeoutMs: 20_000 }));
+    await voters.clock.run(10_000);
+    voters.script = (execute) => execute();
+    await voters.clock.run(200);
+    expect(created.value).toBe(true);
+  });
+
+  test.each([
+    ['never answers', () => new Promise<number>(() => {}), 'NoMajority'],
+    ['has no leader', () => Promise.reject(new HearsayError('NoMajority', '')), 'NoMajority'],
+    ['is off', () => Promise.reject(new HearsayError('AgreementOff', '')), 'AgreementOff'],
+  ])('sends nothing if since() %s', async (_, since, code) => {
+    voters.since = since;
+    const created = observe(key.create(1));
+    await voters.clock.run(3000);
+    expect([created.state, voters.requests]).toEqual([code, []]);
+  });
+
+  test.each<[string, Script[], Script]>([
+    ['no answer', [], silent],
+    ['a lost try and then no leader', [executedButLost], unavailable],
+    ['a lost try and then a refusal', [executedButLost], refused],
+    ['a lost try whose outcome is forgotten', [executedButLost], () => ({ type: 'forgotten', revision: 9 })],
+    ['an error of the gateway', [], () => Promise.reject(new Error('broken'))],
+  ])('reports %s as OutcomeUnknown', async (_, first, then) => {
+    voters.next.push(...first);
+    voters.script = then;
+    const created = observe(key.create(1));
+    await voters.clock.run(5000);
+    expect(created.state).toBe('OutcomeUnknown');
+    expect(new Set(voters.requests.map(({ id, since }) => id + since)).size).toBe(1);
+  });
+
+  test.each([
+    ['abort', silent, 'OutcomeUnknown'],
+    ['close', silent, 'OutcomeUnknown'],
+    ['abort', unavailable, 'stopped'],
+    ['close', unavailable, 'StorageClosed'],
+  ])('on %s, is unknown only if a try may have been executed (%#)', async (how, script, state) => {
+    voters.script = script;
+    const controller = new AbortController();
+    const created = observe(key.create(1, { signal: controller.signal }));
+    await voters.clock.run(100);
+    if (how === 'abort') controller.abort(new Error('stopped'));
+    else await store.close();
+    await voters.clock.run();
+    expect([created.state, voters.clock.timers.size]).toEqual([state, 0]);
+  });
+
+  test('that only reads is never unknown', async () => {
+    voters.script = silent;
+    const read = observe(key.get());
+    await voters.clock.run(5000);
+    expect(read.state).toBe('NoMajority');
+  });
+
+  test('takes a newer since if its first try was too old to be executed', async () => {
+    for (let i = 0; i < 6; i++) await key.set(i);
+    voters.since = async () => 0;
+    const written = observe(key.set(9));
+    await voters.clock.run(100);
+    expect(await key.get()).toMatchObject({ value: 9, version: written.value });
+  });
+
+  test('passes on a refusal without retrying', async () => {
+    voters.script = refused;
+    await expect(key.create(1)).rejects.toMatchObject({ code: 'NotPermitted' });
+    expect(voters.requests).toHaveLength(1);
+  });
+});
+
+describe('an agreed key', () => {
+  test('is created once, compared by version, and deleted', async () => {
+    expect(await key.get()).toEqual({ value: undefined, version: 0, isPossiblyStale: false });
+    expect([await key.create(1), await key.create(2)]).toEqual([true, false]);
+    const { version } = await key.get();
+    const next = await key.compareAndSet(version, 3);
+    expect(await key.get()).toMatchObject({ value: 3, version: next });
+    expect(await key.compareAndSet(version, 4)).toBeNull();
+    expect([await key.delete({ version }), await key.delete(), await key.delete()]).toEqual([false, true, false]);
+    expect(await key.delete({ version: 0 })).toBe(false);
+  });
+
+  test('reads the local view without the voters, and marks the result', async () => {
+    const version = await key.set(1);
+    voters.script = unavailable;
+    expect(await key.get({ isLocal: true })).toEqual({ value: 1, version, isPossiblyStale: true });
+  });
+
+  test('returns its own version and value when a repeat finds a newer row', async () => {
+    voters.next.push((execute) => execute(), executedButLost);
+    const updated = observe(key.update(() => 1));
+    await voters.clock.run();
+    const { version } = await key.get();
+    await key.set(2);
+    await voters.clock.run(100);
+    expect(updated.value).toEqual({ value: 1, version, isChanged: true });
+  });
+
+  test('loses no concurrent update', async () => {
+    voters = new Voters();
+    const counter = voters.connect().agreed<number>('k');
+    const all = observe(Promise.all(Array.from({ length: 30 }, () => counter.update((n = 0) => n + 1))));
+    await voters.clock.run(5000);
+    expect(new Set(all.value?.map(({ value }) => value)).size).toBe(30);
+    expect((await counter.get()).value).toBe(30);
+  });
+
+  test('is left alone by an update that returns undefined, throws or times out', async () => {
+    const version = await key.set(1);
+    expect(await key.update(() => undefined)).toEqual({ value: 1, version, isChanged: false });
+    await expect(key.update(() => Promise.reject(new Error('no')))).rejects.toThrow('no');
+    const slow = observe(key.update(() => voters.clock.sleep(200).then(() => 2), { timeoutMs: 100 }));
+    await voters.clock.run(300);
+    expect([slow.state, voters.sent('put').length]).toEqual(['Timeout', 1]);
+  });
+
+  test('is watched once per version, until the store closes', async () => {
+    const { items, end } = collect(key.watch());
+    for (const step of [() => key.set(1), () => store.agreed('other').set(1), () => key.delete(), store.close]) {
+      await voters.clock.run();
+      await step();
+    }
+    await voters.clock.run();
+    expect(items.map(({ value }) => value)).toEqual([undefined, 1, undefined]);
+    expect([end.state, voters.waits.size]).toEqual(['done', 0]);
+    await expect(key.get()).rejects.toMatchObject({ code: 'StorageClosed' });
+  });
+});
+
+test.each<[string, (store: Coordination) => unknown]>([
+  ['KeyEmpty', ({ agreed }) => agreed('')],
+  ['InvalidKey', ({ queue }) => queue(7 as never)],
+  ['KeyTooLong', ({ lock }) => lock('é'.repeat(257), () => {})],
+  ['InvalidValue', ({ agreed }) => agreed('k').create(undefined as never)],
+  ['ValueTooLarge', ({ queue }) => queue('q').add('x'.repeat(16 * 1024))],
+  ['`version`', ({ agreed }) => agreed('k').compareAndSet('1' as never, 1)],
+  ['`timeoutMs`', ({ agreed }) => agreed('k').get({ timeoutMs: 0 })],
+  ['`signal`', ({ agreed }) => agreed('k').get({ signal: {} as never })],
+  ['`change`', ({ agreed }) => agreed('k').update(1 as never)],
+  ['`run`', ({ lock }) => lock('l', {} as never)],
+  ['`ttlMs`', ({ lease }) => lease('l').acquire({ ttlMs: 5 })],
+  ['`owner`', ({ lease }) => lease('l').tryAcquire({ owner: '\0' })],
+  ['`id`', ({ queue }) => queue('q').add(1, { id: '' })],
+  ['`delayMs`', ({ queue }) => queue('q').add(1, { delayMs: -1 })],
+  ['`attempts`', ({ queue }) => queue('q').add(1, { attempts: 0 })],
+  ['`concurrency`', ({ queue }) => queue('q').work(() => {}, { concurrency: 0.5 })],
+  ['`backoff`', ({ queue }) => queue('q').work(() => {}, { backoff: '1s' as never })],
+])('a bad argument is reported as %s, and nothing is sent', async (text, call) => {
+  const { code, message } = (await (async () => call(store))().catch((error: unknown) => error)) as HearsayError;
+  expect(code === 'InvalidOption' ? message : code).toContain(text);
+  expect([voters.requests, voters.clock.keptAlive]).toEqual([[], 0]);
+});
