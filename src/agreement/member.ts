@@ -1,0 +1,89 @@
+/** What the parts of a member's agreement machine share: its voter, its view, its peers, the time, and its output. */
+import type { LinkId } from '../protocol/terms.ts';
+import type { AgreementEffect, MachineOptions } from './contract.ts';
+import { Foundings } from './foundings.ts';
+import type { Lane } from './lane.ts';
+import { message } from './messages.ts';
+import type { Message, State } from './messages.ts';
+import { View } from './view.ts';
+import { Voter } from './voter.ts';
+import { encode } from './wire.ts';
+
+/** Another member's process, at the other end of a link. */
+export interface Peer {
+  readonly link: LinkId;
+  readonly node: string;
+  readonly lane: Lane;
+  /** When its last frame arrived, or the link opened. */
+  heardMs: number;
+  /** Whether it has sent anything. While agreement is off, a member speaks only when it is spoken to. */
+  hasSpoken: boolean;
+  state: State | null;
+  /** The last state that it was sent. */
+  advertised: State | null;
+}
+
+type LogLevel = Extract<AgreementEffect, { type: 'log' }>['level'];
+
+export class Member {
+  readonly options: MachineOptions;
+  /** The shortest election timeout. Every other interval is a multiple of it. */
+  readonly timeoutMs: number;
+  readonly voter: Voter;
+  readonly foundings = new Foundings();
+  readonly view: View;
+  readonly peers = new Map<LinkId, Peer>();
+  readonly counts = { elections: 0, steps: 0, leaders: 0, malformed: 0, refusals: 0 };
+  /** The effects other than `send`, `persist` and `view` that have not been taken. */
+  readonly effects: AgreementEffect[] = [];
+  nowMs: number;
+
+  constructor(options: MachineOptions) {
+    this.options = options;
+    this.nowMs = options.now.monoMs;
+    this.timeoutMs = options.isWan ? 2000 : 500;
+    this.voter = new Voter(options);
+    this.view = new View(options.view, this.foundings);
+    this.learnFromTable();
+  }
+
+  /** Whether this member knows of any table, decided or not. */
+  get isOn(): boolean {
+    return this.foundings.known.length > 0 || this.voter.head !== null;
+  }
+
+  /** A table drops its founding set only after the founding was decided. */
+  learnFromTable(): void {
+    const { head } = this.voter;
+    if (head !== null && !head.sets[0]!.isFounding) this.foundings.learn(head.founding);
+  }
+
+  discardVoter(): void {
+    const fields = { voter: this.voter.name.id };
+    this.log('warn', 'Another process runs with this voter id. This one discards its voting state.', fields);
+    this.voter.discard();
+  }
+
+  /** Whether the peer has sent something within this many timeouts. */
+  hasHeard(peer: Peer, timeouts: number): boolean {
+    return this.nowMs - peer.heardMs < timeouts * this.timeoutMs;
+  }
+
+  /** Returns a random duration between `min` and `max` timeouts. */
+  randomMs(min: number, max: number): number {
+    return (min + (max - min) * this.options.random()) * this.timeoutMs;
+  }
+
+  send(peer: Peer, body: Message): void {
+    peer.lane.push(encode(message, body));
+  }
+
+  /** Sends a message that is repeated anyway, unless it would have to queue. */
+  offer(peer: Peer, body: Message): void {
+    if (!peer.lane.isCongested) this.send(peer, body);
+  }
+
+  log(level: LogLevel, text: string, fields: Readonly<Record<string, unknown>> = {}): void {
+    this.effects.push({ type: 'log', level, message: text, fields });
+  }
+}

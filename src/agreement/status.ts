@@ -1,0 +1,37 @@
+/** Describes agreement as one member sees it. */
+import type { AgreementStatus, VoterStatus } from './contract.ts';
+import type { Member } from './member.ts';
+import type { Route } from './router.ts';
+import type { VoterName } from './terms.ts';
+
+export function statusOf(member: Member, route: Route | null): AgreementStatus {
+  const { view, voter } = member;
+  const head = view.head ?? voter.head;
+  const running = [voter.name, ...[...member.peers.values()].flatMap(({ state }) => state?.voter ?? [])];
+  // While the voters change, the old set is the one that is certainly in force.
+  const voters = head?.sets.find(({ isFounding }) => !isFounding)?.voters ?? [];
+  return {
+    state: stateOf(member, route),
+    leader: route?.leader.node ?? null,
+    voters: voters.map((named) => ({ node: named.node, state: voterStateOf(named, running) })),
+    isChangingVoters: (head?.sets.length ?? 0) > 1,
+    trustDisks: head?.trustDisks ?? false,
+    epoch: head?.stamp.epoch ?? 0,
+    term: route?.leader.ballot.term ?? head?.stamp.term ?? 0,
+    revision: view.revision,
+    ...view.rows.counts(),
+    counts: { ...member.counts },
+  };
+}
+
+function stateOf({ isOn, foundings, view }: Member, route: Route | null): AgreementStatus['state'] {
+  if (!isOn) return 'off';
+  if (foundings.isConflict) return 'conflict';
+  return route !== null && view.head?.founding.id === route.leader.founding ? 'available' : 'unavailable';
+}
+
+function voterStateOf(named: VoterName, running: readonly VoterName[]): VoterStatus['state'] {
+  if (running.some(({ run }) => run === named.run)) return 'named';
+  if (running.some(({ id }) => id === named.id)) return 'restarted';
+  return running.some(({ node }) => node === named.node) ? 'wiped' : 'absent';
+}

@@ -1,0 +1,110 @@
+/** A member's copy of the rows as of a decided step, and the recent changes with which it brings others up to date. */
+import { changeOf } from '../protocol/agreement-codec.ts';
+import type { AgreedRow, RowChange } from '../protocol/agreement.ts';
+import type { AgreementEffect, SavedView } from './contract.ts';
+import type { Foundings } from './foundings.ts';
+import * as messages from './messages.ts';
+import { changeBytesOf, changesBetween, keyOf, Rows } from './table-rows.ts';
+import type { Founding, Head } from './terms.ts';
+import { decode, encode, struct } from './wire.ts';
+
+/** The saved head includes the known foundings, so that a conflict outlasts a restart. */
+const savedHead = struct<{ readonly head: Head; readonly foundings: readonly Founding[] }>({
+  head: messages.head,
+  foundings: messages.foundings,
+});
+
+/** A member that is further behind than this gets the whole view. */
+const RECENT_BYTES_MAX = 2 ** 21;
+/** What a move costs besides its rows, so that empty ones are bounded too. */
+const MOVE_BYTES = 512;
+
+interface Move {
+  readonly from: number;
+  /** Every row that was written, even if it ended up as before. So a move applies to any revision that it spans. */
+  readonly changes: readonly RowChange[];
+  readonly bytes: number;
+}
+
+export class View {
+  head: Head | null = null;
+  readonly rows: Rows;
+  readonly #foundings: Foundings;
+  #recent: Move[] = [];
+  #recentBytes = 0;
+  /** What the platform has not been told. */
+  readonly #unreported = new Map<string, RowChange>();
+  #reportedHead: Head | null = null;
+  #reportedFoundings: readonly Founding[];
+
+  /** Throws `Malformed` if the saved head cannot be read. */
+  constructor(saved: SavedView | null, foundings: Foundings) {
+    this.#foundings = foundings;
+    this.rows = new Rows(saved?.rows);
+    if (saved !== null) {
+      const decoded = decode(savedHead, saved.head);
+      this.head = this.#reportedHead = decoded.head;
+      for (const founding of decoded.foundings) foundings.learn(founding);
+    }
+    this.#reportedFoundings = foundings.known;
+  }
+
+  get revision(): number {
+    return this.head?.stamp.revision ?? 0;
+  }
+
+  get position(): messages.ViewPosition | null {
+    return this.head && { founding: this.head.founding.id, revision: this.revision };
+  }
+
+  /** Moves to a later step of the same founding. `changes` may start before the current revision. */
+  advance(head: Head, changes: readonly RowChange[]): void {
+    if (!this.#isBefore(head)) return;
+    const bytes = changes.reduce((sum, change) => sum + changeBytesOf(change), MOVE_BYTES);
+    this.#recent.push({ from: this.revision, changes, bytes });
+    this.#recentBytes += bytes;
+    while (this.#recent.length > 1 && this.#recentBytes > RECENT_BYTES_MAX) {
+      this.#recentBytes -= this.#recent.shift()!.bytes;
+    }
+    this.#apply(head, changes);
+  }
+
+  replace(head: Head, rows: Iterable<AgreedRow>): void {
+    if (!this.#isBefore(head)) return;
+    this.#recent = [];
+    this.#recentBytes = 0;
+    this.#apply(head, changesBetween(this.rows.all(), rows));
+  }
+
+  /** Returns what takes another view from `position` to this one. */
+  changesSince(position: messages.ViewPosition | null): Pick<messages.MessageOf<'view'>, 'isWhole' | 'changes'> {
+    const isRelated = position !== null && position.founding === this.head?.founding.id;
+    const first = isRelated ? this.#recent.findLastIndex(({ from }) => from <= position.revision) : -1;
+    if (first < 0) return { isWhole: true, changes: this.rows.all().map((row) => changeOf(row, row)) };
+    return { isWhole: false, changes: this.#recent.slice(first).flatMap(({ changes }) => changes) };
+  }
+
+  takeEffect(): AgreementEffect | null {
+    const { head } = this;
+    const foundings = this.#foundings.known;
+    if (head === null || (head === this.#reportedHead && foundings === this.#reportedFoundings)) return null;
+    const changes = [...this.#unreported.values()];
+    this.#unreported.clear();
+    this.#reportedHead = head;
+    this.#reportedFoundings = foundings;
+    return { type: 'view', revision: this.revision, head: encode(savedHead, { head, foundings }), changes };
+  }
+
+  #isBefore(head: Head): boolean {
+    // ⚑ agreed-back
+    return this.revision < head.stamp.revision;
+  }
+
+  #apply(head: Head, changes: readonly RowChange[]): void {
+    this.head = head;
+    for (const change of changes) {
+      const before = this.rows.set(change, change.row);
+      if (before?.version !== change.row?.version) this.#unreported.set(keyOf(change), change);
+    }
+  }
+}
