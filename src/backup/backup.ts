@@ -25,6 +25,7 @@ import { HearsayError } from '../../crdts/error.ts';
 import type { Path } from '../../crdts/path.ts';
 import type { Row, SentRecord } from '../../crdts/record.ts';
 import { dotOfKey, keyOfDot } from '../../crdts/records.ts';
+import { packView } from './agreement-view.ts';
 import { type Alive, type BackupPiece, type BackupSince, BackupWriter, HOLDING_KEYS } from './format.ts';
 import type { OrderedStore } from '../../crdts/store.ts';
 import type { Snapshot } from '../storage/contract.ts';
@@ -126,6 +127,7 @@ function headerOf(store: OrderedStore, engine: Engine, since: BackupSince | null
   const [entry] = engine.read(pathOfNode(saved.node)).entries;
   const removals = new RemovalNotes(engine);
   const bases = packBases(new ClockBases(engine).recent(() => true));
+  const agreement = packView(store);
   return {
     type: 'header',
     header: {
@@ -138,6 +140,7 @@ function headerOf(store: OrderedStore, engine: Engine, since: BackupSince | null
       since: since?.id ?? null,
       ...(bases && { bases: Buffer.from(bases).toString('base64url') }),
       ...(hasMoved && { holding }),
+      ...(agreement !== '' && { agreement }),
       ...(removals.size > 0 && {
         removals: removals.all.map((note) => Buffer.from(encodeNote(note)).toString('base64url')),
       }),

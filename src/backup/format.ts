@@ -50,6 +50,8 @@ export interface BackupHeader {
    */
   readonly holding?: readonly string[] | undefined;
   readonly disowned?: string | undefined;
+  /** The view of the agreement table (agreement-view.ts). Absent while agreement is off. */
+  readonly agreement?: string | undefined;
 }
 
 export const HOLDING_KEYS: readonly Key[] = ['h\0\0', 'w\0\0'];
@@ -230,6 +232,7 @@ const isHeader = ({
   removals,
   holding,
   bases,
+  agreement,
 }: BackupHeader): boolean =>
   [id, node].every(isId) &&
   [cluster, since].every((each) => each === null || isId(each)) &&
@@ -237,7 +240,7 @@ const isHeader = ({
   (role === 'member' || role === 'leaf') &&
   (interests === null || isTexts(interests)) &&
   [removals, holding].every((each) => each === undefined || isTexts(each)) &&
-  (bases === undefined || typeof bases === 'string') &&
+  [bases, agreement].every((each) => each === undefined || typeof each === 'string') &&
   Number.isFinite(createdMs);
 
 /** A peer may omit a payload that the receiver already has, but a backup may not. */

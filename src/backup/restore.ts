@@ -26,6 +26,7 @@ import { HearsayError } from '../../crdts/error.ts';
 import type { Path } from '../../crdts/path.ts';
 import type { Row } from '../../crdts/record.ts';
 import type { OrderedStore } from '../../crdts/store.ts';
+import { unpackView } from './agreement-view.ts';
 import { scopeOf } from './backup.ts';
 import {
   type Alive,
@@ -76,6 +77,8 @@ export interface Restored {
   /** The number of events in the store. */
   readonly dots: number;
   readonly fingerprint: string;
+  /** Set if the store has a view of the agreement table. It has no vote. */
+  readonly hasAgreementView?: true;
 }
 
 /**
@@ -322,8 +325,10 @@ export class Building {
     saveIdentity(this.#store, { node, cluster, interests, role, disowned }, role === 'member');
     for (const [i, key] of HOLDING_KEYS.entries())
       if (holding[i]) this.#store.put(key, Buffer.from(holding[i], 'base64url'));
+    unpackView(header.agreement ?? '', this.#store);
     const of = { node: header.node, name };
-    return { node, cluster, role, of, createdMs, dots: this.#dots, fingerprint: this.#fingerprint };
+    const restored = { node, cluster, role, of, createdMs, dots: this.#dots, fingerprint: this.#fingerprint };
+    return header.agreement === undefined ? restored : { ...restored, hasAgreementView: true };
   }
 }
 

@@ -74,6 +74,8 @@ export interface NodeOptions {
   readonly spans?: Spans | null | undefined;
 }
 
+type Identified = Extract<Effect, { type: 'identified' }>;
+
 export interface ConnectOptions {
   readonly isDialer: boolean;
   /** The peer's authenticated identity, if any. The hello must match it. */
@@ -81,7 +83,7 @@ export interface ConnectOptions {
   /** The nodes known to have the dialled address. If absent, any node may answer. */
   readonly expected?: Expected | undefined;
   /** Receives the peer's node id once its hello is accepted. */
-  readonly identified?: ((node: string) => void) | undefined;
+  readonly identified?: ((node: string, effect: Identified) => void) | undefined;
 }
 
 export type NodeState = 'open' | 'failed' | 'closing' | 'closed';
@@ -116,7 +118,7 @@ export class Node {
   readonly #leaving = new Waiters<'leave'>();
 
   readonly #links = new Map<LinkId, Connection>();
-  readonly #identified = new Map<LinkId, (node: string) => void>();
+  readonly #identified = new Map<LinkId, ConnectOptions['identified']>();
   /** All open connections, including closing ones that have been removed from `#links`. */
   readonly #connections = new Set<Connection>();
   #linkCount = 0;
@@ -182,6 +184,11 @@ export class Node {
 
   get linkCount(): number {
     return this.#links.size;
+  }
+
+  /** False as soon as either side has closed the link. */
+  hasLink(link: LinkId): boolean {
+    return this.#links.has(link);
   }
 
   // ---------------------------------------------------------------- writing
@@ -425,9 +432,14 @@ export class Node {
 
   /** Stores a key of the node's own state with the next commit. */
   keep(key: string, value: Uint8Array): void {
+    this.keepAll(() => this.#storage.put(key, value));
+  }
+
+  /** Like `keep`, for a function that changes such keys in the storage. If it throws, the node fails. */
+  keepAll(write: () => void): void {
     this.#run(() => {
       this.#commits.begin();
-      this.#storage.put(key, value);
+      write();
     });
   }
 
@@ -518,7 +530,7 @@ export class Node {
       case 'close':
         return this.#disconnect(effect.link, effect.code, effect.reason);
       case 'identified':
-        return this.#identified.get(effect.link)?.(effect.node);
+        return this.#identified.get(effect.link)?.(effect.node, effect);
       case 'members':
         return this.#events.members?.();
       case 'outcome':

@@ -22,6 +22,7 @@ import type { joinSwarm } from '../transport/hyperswarm.ts';
 import { REDIAL_CAP_MS } from '../transport/redial.ts';
 import { SealListener, type SealSelf, sealAsDialer, sealedDial, unsealed } from '../transport/seal.ts';
 import { dialWebSocket } from '../transport/ws.ts';
+import type { Lanes } from './agreement/lanes.ts';
 import { Arrivals } from './arrivals.ts';
 import { LATE_DIAL_MS } from './dialler.ts';
 import type { Logger } from './logger.ts';
@@ -46,6 +47,8 @@ export class Peers implements Network {
   readonly #mesh: Mesh;
   readonly #listener: SealListener | null;
   readonly #options: NetworkOptions;
+  /** Null on a leaf. */
+  readonly #lanes: Lanes | null;
   #listening: Listening | null = null;
   #discovery: Discovery | null = null;
   #swarm: Awaited<ReturnType<typeof joinSwarm>> | null = null;
@@ -53,10 +56,11 @@ export class Peers implements Network {
   #seeker: Seeker | null = null;
   #isStopped = false;
 
-  constructor(options: NetworkOptions) {
+  constructor(options: NetworkOptions, lanes: Lanes | null = null) {
     const { config, node } = options;
     const { key, role, isWan, logger } = config;
     this.#options = options;
+    this.#lanes = lanes;
     this.#config = config;
     this.#node = node;
     this.#logger = logger;
@@ -131,8 +135,12 @@ export class Peers implements Network {
       isDialer,
       proven,
       expected: link?.expected,
-      identified: (node) => meshLink?.identified(node),
+      identified: (node, greeting) => {
+        meshLink?.identified(node);
+        this.#lanes?.identified(greeting.link, greeting);
+      },
     });
+    if (id !== undefined && proven?.role !== 'leaf') this.#lanes?.add(id, connection);
     if (id !== undefined) this.arrivals.add(id, connection, proven?.grant ?? null);
     meshLink ??= this.#mesh.accepted(connection);
   }
@@ -148,6 +156,7 @@ export class Peers implements Network {
   }
 
   membersChanged(): void {
+    this.#lanes?.membersChanged();
     // Every member would refuse a removed node, and it can get a new id only by restarting.
     if (this.#node.isRemoved) return this.#mesh.stop();
     const others = this.#node.members().filter((member) => member.node !== this.#node.id && isCurrent(member));

@@ -37,6 +37,7 @@ const HAS_KEYS = 8;
 const READS_SKETCHES = 16;
 const READS_PARTIAL = 32;
 const RESTS = 64;
+const AGREES = 128;
 
 const CODES = {
   hello: 1,
@@ -96,6 +97,7 @@ function itemsOf(m: Message): unknown[] {
           (m.isLone ? LONE : 0) +
           (m.readsGone ? READS_GONE : 0) +
           (m.rests ? RESTS : 0) +
+          (m.agrees ? AGREES : 0) +
           (m.readsPartial ? READS_PARTIAL : 0) +
           (m.hasKeys ? HAS_KEYS : 0) +
           (m.readsSketches ? READS_SKETCHES : 0),
@@ -278,6 +280,7 @@ function readHello(items: Items): Hello {
     ...((flags & READS_GONE) !== 0 && { readsGone: true }),
     ...((flags & READS_PARTIAL) !== 0 && { readsPartial: true }),
     ...((flags & RESTS) !== 0 && { rests: true }),
+    ...((flags & AGREES) !== 0 && { agrees: true }),
     ...((flags & HAS_KEYS) !== 0 && { hasKeys: true }),
     ...((flags & READS_SKETCHES) !== 0 && { readsSketches: true }),
   };

@@ -99,7 +99,14 @@ export type Effect =
   /** This node has left the cluster as requested. Other members have all its data and know that it has left. */
   | { readonly type: 'left' }
   /** The peer's hello has been accepted. Gives the peer's identity. */
-  | { readonly type: 'identified'; readonly link: LinkId; readonly node: string; readonly role: Role }
+  | {
+      readonly type: 'identified';
+      readonly link: LinkId;
+      readonly node: string;
+      readonly role: Role;
+      /** See `Hello.agrees`. */
+      readonly agrees?: true | undefined;
+    }
   /** A member's liveness state has changed, as seen from this node. `reason` is human-readable. */
   | { readonly type: 'verdict'; readonly node: string; readonly state: PeerState; readonly reason: string }
   /** Events that a peer is tracing have arrived and are in the open batch. `context` is the peer's trace context. */

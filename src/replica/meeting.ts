@@ -122,6 +122,7 @@ export class Meeting {
       readsSketches: true,
       readsPartial: true,
       rests: true,
+      ...(role === 'member' && { agrees: true }),
       ...(link.introduction.isLone && this.#hasKeys() && { hasKeys: true }),
     };
     link.say(hello, this.#core.batch());
@@ -166,7 +167,7 @@ export class Meeting {
     link.heardTime(hello.wallMs, now);
     // Report this even for a duplicate link. Otherwise the dialler never learns which node has the address, and keeps
     // dialling.
-    this.#parts.effect({ type: 'identified', link: link.id, node, role: hello.role });
+    this.#parts.effect({ type: 'identified', link: link.id, node, role: hello.role, agrees: hello.agrees });
     if (!this.#isKept(link, link.info, now))
       return this.hangUp(link, 'Duplicate', 'The two nodes already have a link.');
     this.#parts.met(link, hello);

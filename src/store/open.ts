@@ -17,6 +17,7 @@ import { memoryStorage } from '../storage/memory.ts';
 import { derive } from '../auth/key.ts';
 import { UserTokens } from '../node/user-tokens.ts';
 import { createToken } from '../auth/issuer.ts';
+import { loadVote } from '../node/agreement/driver.ts';
 import { checkOptions } from '../node/config.ts';
 import type { FileServer } from '../node/file-server.ts';
 import type { Config, OpenOptions } from '../node/options.ts';
@@ -24,8 +25,10 @@ import { Peers } from '../node/peers.ts';
 import { SignIn } from '../node/sign-in.ts';
 import { hex } from '../protocol/terms.ts';
 import { memberPartsWith } from '../replica/member-parts.ts';
+import { withCoordination } from './coordinating.ts';
 import { destroyStore } from './destroying.ts';
 import { Inspector } from './inspector.ts';
+import { type MemberAgreement, startAgreement } from './node-agreement.ts';
 import { asksForFiles, startFiles } from './node-files.ts';
 import { observe } from './observation.ts';
 import { splitRules } from './rule-options.ts';
@@ -54,8 +57,11 @@ export async function open(options: OpenOptions): Promise<Store> {
   const storage = await openStorage(config);
   let peers: Peers | undefined;
   let files: FileServer | null = null;
-  return Store.begin({
-    config: await withSavedName(config, storage),
+  let agreement: MemberAgreement | null = null;
+  const named = await withSavedName(config, storage);
+  const vote = await loadVote(config.role === 'member' ? home : null);
+  const begun = Store.begin({
+    config: named,
     storage,
     hash: sha256,
     randomBytes,
@@ -64,12 +70,20 @@ export async function open(options: OpenOptions): Promise<Store> {
     spans,
     signIn: (options.token ?? options.user) === undefined ? undefined : (...parts) => new SignIn(...parts),
     destroy: (parts, given) => destroyStore(parts, given, home === null ? undefined : () => eraseLmdb(home)),
-    hosted: ({ slot = {} }, node) => (files = startFiles(slot, node, config)),
-    network: (parts) => (peers = new Peers(parts)),
+    hosted: ({ slot = {} }, node) => {
+      files = startFiles(slot, node, config);
+      agreement = startAgreement(slot, node, { config, storage, vote });
+    },
+    leaving: (given) => agreement?.operator.handOver(given),
+    removing: (node) => agreement?.operator.checkRemoval(node),
+    closing: () => agreement?.close(),
+    network: (parts) => (peers = new Peers(parts, agreement?.driver.lanes)),
     serve: (parts) => {
       if (listen === null) throw new Error('The store was opened without the option listen.');
       const { engine } = parts.node.subject();
+      const gateway = agreement?.gateway;
       setRunningNode(parts.store, {
+        gateway: gateway && (async () => gateway),
         links: () => parts.node.status().links,
         arrivalOf: (link) => peers?.arrivals.of(link),
         isRevoked: (_, token) => isRevoked(engine, token),
@@ -94,7 +108,11 @@ export async function open(options: OpenOptions): Promise<Store> {
     userTokens: (node) => new UserTokens(node, key),
     exporter: (look) => prometheusExporter(() => observe(look, dir)),
     warn: ({ message, code }) => process.emitWarning(message, { type: 'HearsayWarning', code }),
-  }).then(opened);
+  });
+  return begun.then(withCoordination).then(opened, async (error: unknown) => {
+    await (agreement ?? vote.disk).close();
+    throw error;
+  });
 }
 
 /** Closes the storage if it cannot be read. */

@@ -91,6 +91,12 @@ export interface Platform {
   readonly memory?: LeafMemory | undefined;
   /** Receives the host that the store's handles write to, and its node. */
   readonly hosted?: ((host: WritingHost, node: Node) => void) | undefined;
+  /** Members only: passes on this node's vote, if it has one, and resolves with the options for the rest of leaving. */
+  readonly leaving?: (options: WaitOptions) => Promise<WaitOptions> | undefined;
+  /** Throws if the node may not be removed. */
+  readonly removing?: (node: string) => void;
+  /** Called before the node closes. Must not reject. */
+  readonly closing?: () => Promise<void> | undefined;
   /** Returns a function that renders the metrics as text. */
   readonly exporter: (look: () => Observable) => () => Promise<string>;
   /** Called if the store fails and the app has no `error` listener. */

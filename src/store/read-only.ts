@@ -15,6 +15,8 @@ import type { Lists } from '../../crdts/list-counts.ts';
 import type { Path } from '../../crdts/path.ts';
 import type { Entry } from '../../crdts/record.ts';
 import { type BackupOptions, backupOf } from '../backup/backup.ts';
+import type { AgreementOperator } from '../coordination/operator.ts';
+import { savedReportOf } from '../node/agreement/report.ts';
 import { checkHandleOptions } from '../node/checks.ts';
 import type { ListedToken } from '../cluster/tokens.ts';
 import { type ExportedItem, exportedItems } from '../backup/export.ts';
@@ -24,6 +26,7 @@ import { decodeSince } from '../backup/format.ts';
 import type { Snapshot, Storage } from '../storage/contract.ts';
 import { openLmdb } from '../storage/lmdb/lmdb.ts';
 import { Inspector } from './inspector.ts';
+import { refusingOperator } from './node-agreement.ts';
 import { sha256 } from '../system/hash.ts';
 import { now } from '../node/node.ts';
 import type { Fetch } from '../client/http.ts';
@@ -68,6 +71,13 @@ const NO_PEERS: PeersStatus = {
 
 /** Supports the same reads as `Store`. Any operation that writes or needs a peer throws `StorageReadOnly`. */
 export class ReadOnlyStore extends Handles<never> {
+  /** `status` reports the saved view of the agreement table. The other calls throw `StorageReadOnly`. */
+  readonly agreement: AgreementOperator = refusingOperator(
+    () => {
+      throw this.#refusal();
+    },
+    () => savedReportOf(this.#snapshot, this.#replica.node),
+  );
   readonly #dir: string;
   readonly #storage: Storage;
   readonly #snapshot: Snapshot;
@@ -180,6 +190,22 @@ export class ReadOnlyStore extends Handles<never> {
   }
 
   watch(): never {
+    throw this.#refusal();
+  }
+
+  agreed(): never {
+    throw this.#refusal();
+  }
+
+  lock(): never {
+    throw this.#refusal();
+  }
+
+  lease(): never {
+    throw this.#refusal();
+  }
+
+  queue(): never {
     throw this.#refusal();
   }
 

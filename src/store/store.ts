@@ -615,9 +615,9 @@ export class Store extends Handles<Write> {
   /**
    * Leaves the cluster and closes the store. Opening the store again rejoins the cluster.
    *
-   * The node refuses new writes, waits until every connected member has all its data and at least one of them is
-   * staying, and records its departure in the membership table. Throws `LeaveFailed` on timeout; the node then remains
-   * a member and accepts writes again.
+   * A voter first hands over its vote. The node then refuses new writes, waits until every connected member has all its
+   * data and at least one of them is staying, and records its departure in the membership table. Throws `LeaveFailed` on
+   * timeout; the node then remains a member and accepts writes again.
    */
   async leave(options: SyncedOptions = {}): Promise<void> {
     await this.#depart(options);
@@ -627,7 +627,8 @@ export class Store extends Handles<Write> {
   async #depart(options: SyncedOptions): Promise<void> {
     checkWait(options);
     this.#refuseWhenOver();
-    await this.#standing.leave(options);
+    const handing = this.#platform.leaving?.(options);
+    await this.#standing.leave(handing ? await handing : options);
   }
 
   /**
@@ -693,10 +694,12 @@ export class Store extends Handles<Write> {
    * until it returns under a new id (option `rejoin`). Data that only that node had is lost. Set `isForced` to remove a
    * node that is connected.
    *
-   * Resolves when the removal is durable locally. Throws `MemberUnknown`, `MemberAlive`, `RemoveSelf`, `StorageClosed`.
+   * Resolves when the removal is durable locally. Throws `MemberUnknown`, `MemberAlive`, `RemoveSelf`, `StorageClosed`,
+   * or `AgreementRefused` for a voter that the other voters can still replace.
    */
   async remove(node: string, { isForced = false }: { readonly isForced?: boolean } = {}): Promise<void> {
     this.#refuseWhenOver();
+    this.#platform.removing?.(node);
     this.#node.change((replica, at) => replica.remove(node, isForced, at));
     await this.#node.flush();
   }
@@ -849,6 +852,7 @@ export class Store extends Handles<Write> {
       if (coordination) await coordination.close();
       await this.#served?.close();
     } finally {
+      await this.#platform.closing?.();
       await this.#node.close().finally(() => this.#served?.sync.close());
     }
   }

@@ -30,6 +30,7 @@ import { piecesOf } from '../../src/backup/backup.ts';
 import type { Grant } from '../../src/cluster/grants.ts';
 import { hostOf, SERVICE_NAME, textOf, readPacket } from '../../src/discovery/dns-sd.ts';
 import { type BackupSince, BackupWriter } from '../../src/backup/format.ts';
+import { writeView } from '../../src/node/agreement/saved-view.ts';
 import { openLmdb } from '../../src/storage/lmdb/lmdb.ts';
 import type { Connection } from '../../src/transport/contract.ts';
 import { type Credentials, sealAsDialer, SealListener } from '../../src/transport/seal.ts';
@@ -425,6 +426,8 @@ function makeOldMember(): WireNode {
   member.replica.standAlone(world.now());
   member.data.register('first').set(1);
   age(world, member, 260);
+  const row = { kind: 'key', name: 'seat', version: 3, value: Uint8Array.of(1) } as const;
+  writeView(member.store, 0, Uint8Array.of(2), [{ kind: 'key', name: 'seat', row }]);
   return member;
 }
 
