@@ -177,7 +177,7 @@ export class Agreement implements AgreementMachine {
   takeEffects(now: Now): AgreementEffect[] {
     this.#setTime(now);
     const member = this.#member;
-    if (this.#founder.pump(this.#leader !== null)) this.#review();
+    if (this.#founder.pump(this.#leader !== null, this.#router.route !== null)) this.#review();
     this.#leader?.pump();
     this.#reroute();
     this.#router.advertise(this.#leadership());
@@ -240,7 +240,9 @@ export class Agreement implements AgreementMachine {
         this.#election.onRefuse(body);
         return this.#leader?.onRefuse(peer, body);
       case 'discard':
-        if (body.run === member.voter.name.run) member.discardVoter();
+        // A later leader may have named this run.
+        if (body.run !== member.voter.name.run || compareBallots(body.ballot, member.voter.promised) < 0) return;
+        member.discardVoter();
         return this.#review();
       default:
         return this.#handleService(peer, body);

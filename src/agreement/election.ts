@@ -10,7 +10,7 @@
 import type { Member, Peer } from './member.ts';
 import type { Message, MessageOf } from './messages.ts';
 import { isQuorum, isVoter } from './quorum.ts';
-import { compareBallots, compareStamps, NO_STAMP } from './terms.ts';
+import { compareBallots, compareStamps, NO_STAMP, TERM_MAX } from './terms.ts';
 import type { Ballot, Head, Stamp, VoterName } from './terms.ts';
 
 /** What a candidate proposes. In an ordinary election it is the head of its table. */
@@ -88,6 +88,7 @@ export class Election {
 
   /** The leader is certainly gone, so there is no need to wait for its timeout. */
   pollSoon(): void {
+    if (this.#candidacy?.type === 'campaigning') return;
     this.#pollMs = this.#member.nowMs + this.#member.randomMs(0.02, 0.3);
   }
 
@@ -114,7 +115,7 @@ export class Election {
     // ⚑ agreed-ballot
     const ballot = { epoch: founding.epoch, term: this.#term, run: voter.name.run };
     this.#candidacy = null;
-    if (!voter.promise(ballot)) return;
+    if (ballot.term > TERM_MAX || !voter.promise(ballot)) return;
     const candidacy: Candidacy = { type: 'campaigning', ballot, proposal, votes: new Map() };
     this.#candidacy = candidacy;
     this.#promisedMs = member.nowMs;

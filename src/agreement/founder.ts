@@ -82,11 +82,11 @@ export class Founder {
   }
 
   /** Moves the attempt on as far as it can. Returns whether there is one. */
-  pump(isLeader: boolean): boolean {
+  pump(isLeader: boolean, hasLeader: boolean): boolean {
     const attempt = this.#attempt;
     if (attempt === null) return false;
     if (attempt.phase.type === 'surveying') this.#collect(attempt, attempt.phase, isLeader);
-    else this.#watch(attempt, attempt.phase);
+    else this.#watch(attempt, attempt.phase, hasLeader);
     return true;
   }
 
@@ -145,7 +145,7 @@ export class Founder {
     this.#election.campaign(plan.proposal);
   }
 
-  #watch(attempt: Attempt, phase: Extract<Phase, { type: 'proposing' }>): void {
+  #watch(attempt: Attempt, phase: Extract<Phase, { type: 'proposing' }>, hasLeader: boolean): void {
     const member = this.#member;
     const { voter, view, nowMs, timeoutMs } = member;
     const { id, epoch } = phase.founding;
@@ -153,7 +153,8 @@ export class Founder {
       // A program that calls another member right after this command expects it to work.
       phase.decidedMs ??= nowMs;
       const lacks = (peer: Peer): boolean => attempt.others.includes(peer.node) && peer.state?.view?.founding !== id;
-      if ([...member.peers.values()].some(lacks) && nowMs - phase.decidedMs < 4 * timeoutMs) return;
+      const isReady = hasLeader && ![...member.peers.values()].some(lacks);
+      if (!isReady && nowMs - phase.decidedMs < 4 * timeoutMs) return;
       member.log('info', attempt.command.type === 'init' ? 'Agreement is on.' : 'Agreement has recovered.', { epoch });
       return attempt.pending.end({ type: 'commanded', error: null });
     }

@@ -126,7 +126,7 @@ export class Leader {
     for (const { run } of this.#changes.findClones(this.#head)) {
       if (run === member.voter.name.run) return this.#discardSelf();
       for (const [peer, { voter }] of this.#replication.replicas) {
-        if (voter.run === run) member.offer(peer, { type: 'discard', run });
+        if (voter.run === run) member.offer(peer, { type: 'discard', ballot: this.ballot, run });
       }
     }
   }

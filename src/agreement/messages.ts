@@ -4,7 +4,7 @@ import * as rows from '../protocol/agreement-codec.ts';
 import { VOTERS_MAX } from '../protocol/agreement.ts';
 import type { AgreementRequest, Answer, RowChange, RowKind } from '../protocol/agreement.ts';
 import { FOUNDINGS_MAX, SUPERSEDED_MAX } from './foundings.ts';
-import { EPOCH_MAX, MEMBERS_MAX } from './terms.ts';
+import { EPOCH_MAX, MEMBERS_MAX, TERM_MAX } from './terms.ts';
 import type { Ballot, Founding, Head, Stamp, VoterName, VoterSet } from './terms.ts';
 import { blob, count, flag, id, integer, list, nullable, struct, text, union } from './wire.ts';
 import type { Codec } from './wire.ts';
@@ -83,7 +83,7 @@ export type Message =
   | { readonly type: 'accepted'; readonly stamp: Stamp; readonly voter: VoterName }
   | { readonly type: 'behind'; readonly ballot: Ballot; readonly stamp: Stamp; readonly voter: VoterName }
   | { readonly type: 'refuse'; readonly ballot: Ballot; readonly promised: Ballot }
-  | { readonly type: 'discard'; readonly run: string }
+  | { readonly type: 'discard'; readonly ballot: Ballot; readonly run: string }
   | { readonly type: 'follow'; readonly serial: number; readonly from: ViewPosition | null }
   | { readonly type: 'unfollow' }
   | {
@@ -101,9 +101,8 @@ export type Message =
 
 export type MessageOf<Type extends Message['type']> = Extract<Message, { type: Type }>;
 
-/** Both leave room to count on without leaving the range of safe integers. */
 const revision = integer(0, 2 ** 52);
-const term = integer(0, 2 ** 52);
+const term = integer(0, TERM_MAX);
 
 const ballotFields = { epoch: integer(-1, EPOCH_MAX), term, run: id };
 export const ballot = struct<Ballot>(ballotFields);
@@ -183,7 +182,7 @@ export const message = union<Message>({
   accepted: { stamp, voter },
   behind: { ballot, stamp, voter },
   refuse: { ballot, promised: ballot },
-  discard: { run: id },
+  discard: { ballot, run: id },
   follow: { serial: count, from: position },
   unfollow: {},
   view: {

@@ -13,6 +13,8 @@ import { encode } from './wire.ts';
 
 export interface Replica {
   readonly voter: VoterName;
+  /** It has had no reason to send anything before this time. */
+  readonly sinceMs: number;
   /** The stamp of its table, once it has answered. */
   stamp: Stamp | null;
   state: 'idle' | 'sending' | 'refusing';
@@ -30,7 +32,7 @@ export class Replication {
 
   /** Makes exactly the peers that `isWanted` selects the replicas. */
   select(isWanted: (voter: VoterName) => boolean): void {
-    const { peers } = this.#member;
+    const { peers, nowMs } = this.#member;
     for (const [peer, { voter, state }] of this.replicas) {
       const isSame = peers.get(peer.link) === peer && peer.state?.voter.run === voter.run;
       // One that owes an answer stays, or it could be sent a second table before it has read the first.
@@ -39,15 +41,16 @@ export class Replication {
     for (const peer of peers.values()) {
       const voter = peer.state?.voter;
       if (voter === undefined || this.replicas.has(peer) || !isWanted(voter)) continue;
-      this.replicas.set(peer, { voter, stamp: null, state: 'idle', isCaughtUp: false });
+      this.replicas.set(peer, { voter, sinceMs: nowMs, stamp: null, state: 'idle', isCaughtUp: false });
     }
   }
 
   /** This member, and the replicas that respond and have not refused. */
   live(): VoterName[] {
-    const voters = [this.#member.voter.name];
-    for (const [peer, { voter, state }] of this.replicas) {
-      if (state !== 'refusing' && this.#member.hasHeard(peer, 2)) voters.push(voter);
+    const { voter: own, nowMs, timeoutMs } = this.#member;
+    const voters = [own.name];
+    for (const [peer, { voter, state, sinceMs }] of this.replicas) {
+      if (state !== 'refusing' && nowMs - Math.max(peer.heardMs, sinceMs) < 2 * timeoutMs) voters.push(voter);
     }
     return voters;
   }

@@ -51,6 +51,8 @@ export interface Head {
 export const EPOCH_REVISIONS = 2 ** 40;
 /** Keeps revisions below 2^52, which is the limit of the integer encoding. */
 export const EPOCH_MAX = 4000;
+/** Only an invalid message gets a term this far. */
+export const TERM_MAX = 2 ** 52;
 /** The most members that can take part in a founding. */
 export const MEMBERS_MAX = 1024;
 

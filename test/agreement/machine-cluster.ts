@@ -32,6 +32,8 @@ export class Cluster {
   links: Link[] = [];
   sentBytes = 0;
   frameBytesMax = 0;
+  /** Changes a frame on its way. */
+  alter = (frame: Uint8Array): Uint8Array => frame;
   readonly #random: Random;
   readonly #limits: MachineOptions['limits'];
   #ms = 0;
@@ -174,7 +176,7 @@ export class Cluster {
     if (effect.type === 'send') {
       this.sentBytes += effect.bytes.length;
       this.frameBytesMax = Math.max(this.frameBytesMax, effect.bytes.length);
-      link?.inboxes[1 - link.ends.indexOf(process)]!.push(effect.bytes);
+      link?.inboxes[1 - link.ends.indexOf(process)]!.push(this.alter(effect.bytes));
     } else if (effect.type === 'close') {
       this.closes.push(effect.code);
       if (link !== undefined) this.cut(...link.ends);

@@ -11,6 +11,7 @@ const put = (name: string, bytes = 1): Operation => ({
 });
 const read = (name: string): Operation => ({ type: 'read', kind: 'key', name });
 const acquire = (name: string, ttlMs = 1000): Operation => ({ type: 'acquire', name, owner: '', ttlMs });
+const nodes = (letters: string): string[] => letters.split('');
 const DONE = { type: 'outcome', isDone: true };
 const revisionOf = (answer: Answer | undefined): number => (answer as Outcome).revision;
 const keysOf = ({ machine }: Process): string[] =>
@@ -40,37 +41,36 @@ describe('founding', () => {
     ]);
   });
 
-  it.each(['a', 'ab', 'abcde'])('serves every member of %s as soon as init returns', (nodes) => {
-    const cluster = new Cluster(nodes).init();
+  it.each(['a', 'ab', 'abcde'])('serves every member of %s as soon as init returns', (letters) => {
+    const cluster = new Cluster(letters).init();
     for (const process of cluster.processes) expect(cluster.ask(process, put(process.node))).toMatchObject(DONE);
-    for (const process of cluster.processes) expect(keysOf(process).join('')).toBe(nodes);
-    expect(votersOf(cluster.leader)).toBe(nodes.slice(0, 3));
+    for (const process of cluster.processes) expect(keysOf(process).join('')).toBe(letters);
+    expect(votersOf(cluster.leader)).toBe(letters.slice(0, 3));
   });
 
   it('hands over to the chosen voters if the founder is not one', () => {
     const cluster = new Cluster('abcd');
-    const init = { type: 'init', members: [...'abcd'], voters: [...'bcd'], trustDisks: false } as const;
+    const init = { type: 'init', members: nodes('abcd'), voters: nodes('bcd'), trustDisks: false } as const;
     expect(cluster.command(cluster.at('a'), init)).toBeNull();
-    cluster.pass(300);
     expect(cluster.ask(cluster.at('a'), put('x'))).toMatchObject(DONE);
     expect(cluster.leader.node).not.toBe('a');
   });
 
   it('refuses init while a member is absent, and a second init', () => {
     const cluster = new Cluster('ab');
-    expect(cluster.command(cluster.at('a'), { type: 'init', members: [...'abc'], trustDisks: false })).toBe(
+    expect(cluster.command(cluster.at('a'), { type: 'init', members: nodes('abc'), trustDisks: false })).toBe(
       'AgreementRefused',
     );
     expect(cluster.at('b').machine.status().state).toBe('off');
     cluster.init();
-    expect(cluster.command(cluster.at('b'), { type: 'init', members: [...'ab'], trustDisks: false })).toBe(
+    expect(cluster.command(cluster.at('b'), { type: 'init', members: nodes('ab'), trustDisks: false })).toBe(
       'AgreementRefused',
     );
   });
 
   it('lets exactly one of two simultaneous inits succeed', () => {
     const cluster = new Cluster('abc');
-    const init = { type: 'init', members: [...'abc'], trustDisks: false } as const;
+    const init = { type: 'init', members: nodes('abc'), trustDisks: false } as const;
     cluster.at('a').machine.command(-1, init, cluster.now);
     cluster.at('c').machine.command(-2, init, cluster.now);
     cluster.pass(3000);
@@ -153,6 +153,17 @@ describe('elections', () => {
     cluster.kill(cluster.leader);
     cluster.pass(600);
     for (const process of cluster.processes) expect(cluster.ask(process, read('x'))).toMatchObject(DONE);
+  });
+
+  it('elects a leader whose disk is slower than its voters are quiet', () => {
+    const cluster = new Cluster('abc');
+    const founder = cluster.at('a');
+    founder.isDiskStuck = true;
+    founder.machine.command(-1, { type: 'init', members: nodes('abc'), trustDisks: false }, cluster.now);
+    cluster.pass(1500);
+    founder.isDiskStuck = false;
+    cluster.settle();
+    expect(cluster.results.get(-1)).toMatchObject({ error: null });
   });
 
   it('replaces a paused leader, which serves no stale read when it resumes', () => {
@@ -250,7 +261,7 @@ describe('voters', () => {
     const wiped = cluster.start('c');
     cluster.pass(2000);
     expect(statesOf(wiped)).toEqual(['named', 'named', 'wiped']);
-    expect(cluster.command(wiped, { type: 'voters', voters: [...'abc'] })).toBeNull();
+    expect(cluster.command(wiped, { type: 'voters', voters: nodes('abc') })).toBeNull();
     expect(statesOf(wiped)).toEqual(NAMED);
   });
 
@@ -267,8 +278,8 @@ describe('voters', () => {
   it('replaces all voters, and refuses a member that is not connected', () => {
     const cluster = new Cluster('abcdef').init();
     cluster.ask(cluster.leader, put('x'));
-    expect(cluster.command(cluster.at('e'), { type: 'voters', voters: [...'abz'] })).toBe('AgreementRefused');
-    expect(cluster.command(cluster.at('e'), { type: 'voters', voters: [...'def'] })).toBeNull();
+    expect(cluster.command(cluster.at('e'), { type: 'voters', voters: nodes('abz') })).toBe('AgreementRefused');
+    expect(cluster.command(cluster.at('e'), { type: 'voters', voters: nodes('def') })).toBeNull();
     for (const node of 'abc') cluster.kill(cluster.at(node));
     cluster.pass(1000);
     expect(cluster.ask(cluster.at('d'), read('x'))).toMatchObject(DONE);
@@ -280,8 +291,8 @@ describe('recovery', () => {
   it('continues from the newest table with higher tokens, and takes back a returning voter as a member', () => {
     const cluster = new Cluster('abcd').init();
     const token = revisionOf(cluster.ask(cluster.leader, acquire('lock', 60_000)));
-    const lost = [...'ab'].map((node) => cluster.kill(cluster.at(node)));
-    expect(cluster.command(cluster.at('d'), { type: 'recover', members: [...'cd'] })).toBeNull();
+    const lost = nodes('ab').map((node) => cluster.kill(cluster.at(node)));
+    expect(cluster.command(cluster.at('d'), { type: 'recover', members: nodes('cd') })).toBeNull();
     expect(cluster.ask(cluster.at('d'), { type: 'renew', name: 'lock', token })).toMatchObject({
       isDone: false,
       row: { token: -1 },
@@ -295,10 +306,10 @@ describe('recovery', () => {
   it('recovers from a view alone, above a given token', () => {
     const cluster = new Cluster('abc').init();
     cluster.ask(cluster.leader, put('x'));
-    const [, , { view }] = [...'abc'].map((node) => cluster.kill(cluster.at(node))) as [Process, Process, Process];
+    const [, , { view }] = nodes('abc').map((node) => cluster.kill(cluster.at(node))) as [Process, Process, Process];
     cluster.start('y', { view });
     const empty = cluster.start('z');
-    expect(cluster.command(empty, { type: 'recover', members: [...'yz'], above: 5 * 2 ** 40 + 7 })).toBeNull();
+    expect(cluster.command(empty, { type: 'recover', members: nodes('yz'), above: 5 * 2 ** 40 + 7 })).toBeNull();
     expect(cluster.ask(empty, read('x'))).toMatchObject({ row: { version: 6 * 2 ** 40 } });
   });
 
@@ -316,7 +327,7 @@ describe('recovery', () => {
     expect(cluster.ask(b, put('x'))).toMatchObject({ type: 'refused', code: 'AgreementConflict' });
     const restarted = cluster.restart(a);
     expect(restarted.machine.status().state).toBe('conflict');
-    expect(cluster.command(restarted, { type: 'recover', members: [...'ab'] })).toBeNull();
+    expect(cluster.command(restarted, { type: 'recover', members: nodes('ab') })).toBeNull();
     expect(cluster.ask(b, put('x'))).toMatchObject(DONE);
     expect([keysOf(b), b.view.rows.size]).toEqual([['a', 'x'], 2]);
   });

@@ -1,0 +1,103 @@
+import { describe, expect, it } from 'vitest';
+import { Agreement } from '../../src/agreement/agreement.ts';
+import { Lane } from '../../src/agreement/lane.ts';
+import { Timers } from '../../src/agreement/timers.ts';
+import type { LeaseRow } from '../../src/protocol/agreement.ts';
+import { Random } from '../../src/testing/random.ts';
+import { Cluster } from './machine-cluster.ts';
+
+function framesOf(lane: Lane): Uint8Array[] {
+  const frames: Uint8Array[] = [];
+  for (let frame = lane.takeFrame(); frame !== null; frame = lane.takeFrame()) frames.push(frame);
+  return frames;
+}
+
+describe('lane', () => {
+  it('delivers messages of any size in order, with at most four frames unacknowledged', () => {
+    const random = new Random(1);
+    const [sender, receiver] = [new Lane(100), new Lane(100)];
+    const sent = Array.from({ length: 200 }, (_, index) =>
+      new Uint8Array(1 + random.int(index % 9 ? 40 : 900)).fill(index),
+    );
+    for (const message of sent) sender.push(message);
+    const received: Uint8Array[] = [];
+    while (sender.queuedBytes > 0) {
+      const frames = framesOf(sender);
+      expect(frames.length).toBeLessThanOrEqual(4);
+      expect(Math.max(...frames.map(({ length }) => length))).toBeLessThanOrEqual(100);
+      received.push(...frames.flatMap((frame) => receiver.receive(frame)));
+      for (const frame of framesOf(receiver)) sender.receive(frame);
+    }
+    expect(received).toEqual(sent);
+  });
+
+  it('refuses a frame that follows a lost one', () => {
+    const sender = new Lane(100);
+    sender.push(new Uint8Array(150));
+    expect(() => new Lane(100).receive(framesOf(sender)[1]!)).toThrow(/gap/);
+  });
+});
+
+describe('timers', () => {
+  it('end in order, however they were restarted and stopped', () => {
+    const random = new Random(2);
+    const timers = new Timers();
+    const expected = new Map<string, number>();
+    for (let nowMs = 0; nowMs < 3000; nowMs++) {
+      const name = String(random.int(100));
+      const row: LeaseRow = { kind: 'lease', name, version: 1, owner: '', token: 1, ttlMs: 1 + random.int(200) };
+      const isStopped = random.chance(0.2);
+      timers.set(row, isStopped ? null : row, nowMs);
+      expected.set(name, isStopped ? Infinity : nowMs + row.ttlMs);
+      for (let due = timers.takeDue(nowMs); due !== null; due = timers.takeDue(nowMs)) {
+        expect(expected.get(due.name)).toBe(nowMs);
+        expected.delete(due.name);
+      }
+      expect(timers.dueMs).toBe(Math.min(...expected.values()));
+    }
+  });
+});
+
+describe('invalid input', () => {
+  it('closes the link or is processed, and never throws', () => {
+    const random = new Random(3);
+    let closed = 0;
+    for (let seed = 0; seed < 60; seed++) {
+      const cluster = new Cluster('abc', seed);
+      cluster.alter = (frame) => {
+        const copy = Uint8Array.from(frame);
+        if (random.chance(0.05)) copy[random.int(copy.length)] = random.int(random.chance(0.5) ? 4 : 256);
+        return copy;
+      };
+      cluster.at('a').machine.command(-1, { type: 'init', members: ['a', 'b', 'c'], trustDisks: false }, cluster.now);
+      for (const process of cluster.processes) {
+        cluster.pass(50);
+        cluster.submit(process, { type: 'acquire', name: 'lock', owner: '', ttlMs: 100 });
+      }
+      cluster.pass(150);
+      closed += cluster.closes.filter((code) => code === 'Malformed').length;
+    }
+    expect(closed).toBeGreaterThan(20);
+  });
+
+  it('refuses a truncated voting state, and one without its start', () => {
+    const cluster = new Cluster('a').init();
+    const { stored } = cluster.at('a');
+    const options = { node: 'a', view: null, isWan: false, random: () => 0, now: cluster.now };
+    const open = (parts: Uint8Array[]) => () =>
+      new Agreement({ ...options, randomBytes: (count) => new Uint8Array(count), stored: parts });
+    expect(open(stored)).not.toThrow();
+    expect(open([stored[0]!.subarray(0, -1)])).toThrow(/Malformed/);
+    expect(open(stored.slice(1))).toThrow(/Malformed/);
+  });
+
+  it('refuses requests beyond the limit, and answers the others', () => {
+    const cluster = new Cluster('abc').init();
+    const follower = cluster.followers[0]!;
+    const tickets = Array.from({ length: 4097 }, () =>
+      cluster.submit(follower, { type: 'read', kind: 'key', name: 'x' }),
+    );
+    expect(cluster.answerOf(tickets.pop()!)).toMatchObject({ type: 'refused', code: 'Overloaded' });
+    expect(cluster.answerOf(tickets.pop()!)).toMatchObject({ type: 'outcome' });
+  });
+});
