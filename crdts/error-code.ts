@@ -92,6 +92,7 @@ export type ErrorCode =
   | 'NoMajority'
   | 'NoTerminal'
   | 'NotConverged'
+  | 'InvariantViolated'
   | 'NotFound'
   | 'NotInBrowser'
   | 'NotPermitted'

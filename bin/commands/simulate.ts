@@ -1,11 +1,15 @@
 /** `hearsay simulate`: runs the simulator of hearsay/testing. A failed run prints how to reproduce it. */
 import {
+  AGREEMENT_PROFILES,
+  type AgreementSimulationReport,
+  formatAgreementReport,
   formatReport,
   parseSchedule,
   PROFILE_NAMES,
   type ProfileName,
   type Report,
   simulate as run,
+  simulateAgreement,
 } from '../../src/testing/index.ts';
 import { EXIT, usageFailure } from '../failure.ts';
 import { print, printJson } from '../output.ts';
@@ -17,27 +21,36 @@ export interface SimulateOptions {
   readonly seconds?: number;
   readonly profile?: ProfileName;
   readonly schedule?: string;
+  readonly agreement?: boolean;
   readonly json?: boolean;
 }
 
 /** Seeds are whole numbers below this. */
 const SEEDS = 2 ** 31;
 
-export async function simulate({ seed, runs, seconds, profile, schedule, json }: SimulateOptions): Promise<void> {
-  if (profile !== undefined && !PROFILE_NAMES.includes(profile)) {
-    throw usageFailure(`Unknown profile '${profile}'.`, `Choose one of ${PROFILE_NAMES.join(', ')}.`);
+export async function simulate(options: SimulateOptions): Promise<void> {
+  const { seed, runs, seconds, profile, schedule, agreement, json } = options;
+  const profiles: readonly string[] = agreement ? AGREEMENT_PROFILES : PROFILE_NAMES;
+  if (profile !== undefined && !profiles.includes(profile)) {
+    throw usageFailure(`Unknown profile '${profile}'.`, `Choose one of ${profiles.join(', ')}.`);
   }
-  const report = run({
+  const settings = {
     seed: seed ?? Math.floor(Math.random() * SEEDS),
     runs: schedule === undefined ? runs : 0,
     budgetMs: seconds === undefined ? undefined : 1_000 * seconds,
     profile,
-    kept: schedule === undefined ? undefined : [readSchedule(schedule)],
     onProgress: showProgress,
-  });
-  clearProgress();
-  await (json ? printJson(jsonOf(report)) : print(formatReport(report)));
-  if (report.failures.length > 0) process.exitCode = EXIT.failed;
+  };
+  const finish = async <Of extends Report | AgreementSimulationReport>(report: Of, format: (report: Of) => string) => {
+    clearProgress();
+    await (json ? printJson(jsonOf(report)) : print(format(report)));
+    if (report.failures.length > 0) process.exitCode = EXIT.failed;
+  };
+  if (agreement) return finish(await simulateAgreement(settings), formatAgreementReport);
+  return finish(
+    run({ ...settings, kept: schedule === undefined ? undefined : [readSchedule(schedule)] }),
+    formatReport,
+  );
 }
 
 function readSchedule(file: string): ReturnType<typeof parseSchedule> {
@@ -57,6 +70,6 @@ function clearProgress(): void {
   if (process.stderr.isTTY) process.stderr.write('\r\u001b[K');
 }
 
-function jsonOf({ counts, ...report }: Report): object {
+function jsonOf({ counts, ...report }: Report | AgreementSimulationReport): object {
   return { ...report, elapsedMs: Math.round(report.elapsedMs), counts: Object.fromEntries(counts) };
 }

@@ -124,6 +124,11 @@ export function defineNode(program: Command): void {
     .option('--seconds <number>', 'stop after this many seconds', parseCount(1, 1_000_000))
     .option('--profile <name>', 'simulate only this kind of cluster; default: chosen by the seed')
     .option('--schedule <file>', 'run only this schedule, as printed by a failed run')
+    .addOption(
+      new Option('--agreement', 'simulate agreed keys, locks and queues instead; default: 200 runs').conflicts(
+        'schedule',
+      ),
+    )
     .option('--json', 'print the report as one line of JSON')
     .addHelpText(
       'after',

@@ -1,8 +1,17 @@
 /**
- * `hearsay/testing`: simulated clusters. `testConvergence` is for apps built on the store. The other exports are the
- * simulator that tests hearsay itself, for anyone who wants to search for bugs in it.
+ * `hearsay/testing`: simulated clusters. `testConvergence` and `testAgreement` are for apps built on the store. The other
+ * exports are the simulators that test hearsay itself, for anyone who wants to search for bugs in it.
  */
 export type { AppStore } from '../store/app-store.ts';
+export {
+  AGREEMENT_PROFILES,
+  type AgreementFailure,
+  type AgreementSimulationOptions,
+  type AgreementSimulationReport,
+  formatAgreementReport,
+  simulateAgreement,
+} from './agreement/simulate.ts';
+export { type AgreementTestOptions, testAgreement, type TestProcess } from './agreement/test-agreement.ts';
 export { type Action, type ConvergenceOptions, type TestStore, testConvergence } from './convergence.ts';
 export { SimulationFailure } from './failure.ts';
 export { PROFILE_NAMES, type ProfileName } from './profiles.ts';

@@ -1,0 +1,66 @@
+/** The simulation of agreement finds nothing in the real code, and finds each rule that is left out of it. */
+import { readFileSync } from 'node:fs';
+import { describe, expect, test } from 'vitest';
+import { FAULTS } from '../../src/testing/agreement/faults.ts';
+import { AGREEMENT_PROFILES, formatAgreementReport, simulateAgreement } from '../../src/testing/agreement/simulate.ts';
+import { AGREEMENT_MUTANTS, loadMutant, patchedSources, RUNS_MAX } from '../support/agreement-mutants.ts';
+import { isThorough, runs, SEED, sample } from '../support/effort.ts';
+
+const timeout = 600_000;
+
+/** As one bundle, the simulation runs much faster than through the test runner's imports. */
+const bundled = await loadMutant({ rule: 'none', profile: 'mixed', patches: [] });
+
+async function passing(profile: string, count: number, seed = SEED * 1_000): Promise<ReadonlyMap<string, number>> {
+  const report = await bundled.simulateAgreement({ seed, runs: count, profile });
+  if (report.failures.length > 0) expect.fail(formatAgreementReport(report));
+  expect(report.runs).toBe(count);
+  return report.counts;
+}
+
+test('every invariant holds under mixed faults', { timeout }, async () => {
+  const counts = await passing('mixed', isThorough ? runs(10) : runs(3));
+  const reached = ['histories checked', 'key calls: done'];
+  if (isThorough) {
+    reached.push(...FAULTS.map((fault) => `fault: ${fault}`), 'competing foundings', 'unsynced writes lost');
+    reached.push('answers: forgotten', 'answers: lost', 'key calls: unknown', 'key calls: refused', 'dead letters');
+    reached.push('grants lost while in use', 'voters succeeded', 'recover succeeded');
+  }
+  expect(reached.filter((name) => !counts.has(name))).toEqual([]);
+});
+
+test.each(AGREEMENT_PROFILES.filter((profile) => profile !== 'mixed'))('scenario %s', { timeout }, async (profile) => {
+  await passing(profile, runs(0.5));
+});
+
+test('a seed gives the same run each time', async () => {
+  const { counts } = await simulateAgreement({ seed: SEED, runs: 1, profile: 'retries' });
+  expect(await passing('retries', 1, SEED)).toEqual(counts);
+});
+
+describe('a rule that is left out is noticed', () => {
+  test('each rule has a mutant that applies to the source', () => {
+    const text = readFileSync(new URL('../../docs/internals/RULES.md', import.meta.url), 'utf8');
+    const rules = Array.from(text.matchAll(/^\| `agreed-([a-z]+)` /gm), ([, rule]) => rule);
+    expect(rules).toHaveLength(26);
+    expect(new Set(AGREEMENT_MUTANTS.map(({ rule }) => rule))).toEqual(new Set(rules));
+    for (const mutant of AGREEMENT_MUTANTS) expect(patchedSources(mutant).size).toBeGreaterThan(0);
+  });
+
+  test.each(sample(AGREEMENT_MUTANTS).map((each) => [each.rule, each] as const))(
+    'agreed-%s',
+    { timeout },
+    async (_, mutant) => {
+      const mutated = await loadMutant(mutant);
+      const report = await mutated.simulateAgreement({ seed: 1, runs: RUNS_MAX, profile: mutant.profile });
+      const [failure] = report.failures;
+      expect(failure, 'The mutant survived.').toBeDefined();
+      // A mutant that only crashes does not count.
+      expect(failure?.code).not.toMatch(/Crashed|Malformed|Stuck/);
+      expect(mutated.formatAgreementReport(report)).toContain(
+        `--seed ${failure?.seed} --runs 1 --profile ${mutant.profile}`,
+      );
+      await passing(mutant.profile, 1, failure?.seed);
+    },
+  );
+});
