@@ -68,10 +68,10 @@ export class Caller {
 
   /** Makes closing wait for `work`. */
   track<T>(work: Promise<T>): Promise<T> {
-    const forget = (): void => void this.#pending.delete(settled);
-    const settled = work.then(forget, forget);
+    const settled = work.catch(() => {});
     this.#pending.add(settled);
-    return work;
+    // A new promise, so that a rejection that the user ignores is still reported as unhandled.
+    return work.finally(() => this.#pending.delete(settled));
   }
 
   async wait(kind: RowKind, name: string, after: number, task: Task): Promise<void> {

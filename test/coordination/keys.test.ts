@@ -166,7 +166,12 @@ describe('an agreed key', () => {
 
   test('is watched once per version, until the store closes', async () => {
     const { items, end } = collect(key.watch());
-    for (const step of [() => key.set(1), () => store.agreed('other').set(1), () => key.delete(), store.close]) {
+    for (const step of [
+      () => key.set(1),
+      () => store.agreed('other').set(1),
+      () => key.delete(),
+      () => store.close(),
+    ]) {
       await voters.clock.run();
       await step();
     }
@@ -177,26 +182,26 @@ describe('an agreed key', () => {
   });
 });
 
-test.each<[string, (store: Coordination) => unknown]>([
-  ['KeyEmpty', ({ agreed }) => agreed('')],
-  ['InvalidKey', ({ queue }) => queue(7 as never)],
-  ['KeyTooLong', ({ lock }) => lock('é'.repeat(257), () => {})],
-  ['InvalidValue', ({ agreed }) => agreed('k').create(undefined as never)],
-  ['ValueTooLarge', ({ queue }) => queue('q').add('x'.repeat(16 * 1024))],
-  ['`version`', ({ agreed }) => agreed('k').compareAndSet('1' as never, 1)],
-  ['`timeoutMs`', ({ agreed }) => agreed('k').get({ timeoutMs: 0 })],
-  ['`signal`', ({ agreed }) => agreed('k').get({ signal: {} as never })],
-  ['`change`', ({ agreed }) => agreed('k').update(1 as never)],
-  ['`run`', ({ lock }) => lock('l', {} as never)],
-  ['`ttlMs`', ({ lease }) => lease('l').acquire({ ttlMs: 5 })],
-  ['`owner`', ({ lease }) => lease('l').tryAcquire({ owner: '\0' })],
-  ['`id`', ({ queue }) => queue('q').add(1, { id: '' })],
-  ['`delayMs`', ({ queue }) => queue('q').add(1, { delayMs: -1 })],
-  ['`attempts`', ({ queue }) => queue('q').add(1, { attempts: 0 })],
-  ['`concurrency`', ({ queue }) => queue('q').work(() => {}, { concurrency: 0.5 })],
-  ['`backoff`', ({ queue }) => queue('q').work(() => {}, { backoff: '1s' as never })],
+test.each<[string, () => unknown]>([
+  ['KeyEmpty', () => store.agreed('')],
+  ['InvalidKey', () => store.queue(7 as never)],
+  ['KeyTooLong', () => store.lock('é'.repeat(257), () => {})],
+  ['InvalidValue', () => store.agreed('k').create(undefined as never)],
+  ['ValueTooLarge', () => store.queue('q').add('x'.repeat(16 * 1024))],
+  ['`version`', () => store.agreed('k').compareAndSet('1' as never, 1)],
+  ['`timeoutMs`', () => store.agreed('k').get({ timeoutMs: 0 })],
+  ['`signal`', () => store.agreed('k').get({ signal: {} as never })],
+  ['`change`', () => store.agreed('k').update(1 as never)],
+  ['`run`', () => store.lock('l', {} as never)],
+  ['`ttlMs`', () => store.lease('l').acquire({ ttlMs: 5 })],
+  ['`owner`', () => store.lease('l').tryAcquire({ owner: '\0' })],
+  ['`id`', () => store.queue('q').add(1, { id: '' })],
+  ['`delayMs`', () => store.queue('q').add(1, { delayMs: -1 })],
+  ['`attempts`', () => store.queue('q').add(1, { attempts: 0 })],
+  ['`concurrency`', () => store.queue('q').work(() => {}, { concurrency: 0.5 })],
+  ['`backoff`', () => store.queue('q').work(() => {}, { backoff: '1s' as never })],
 ])('a bad argument is reported as %s, and nothing is sent', async (text, call) => {
-  const { code, message } = (await (async () => call(store))().catch((error: unknown) => error)) as HearsayError;
+  const { code, message } = (await (async () => call())().catch((error: unknown) => error)) as HearsayError;
   expect(code === 'InvalidOption' ? message : code).toContain(text);
   expect([voters.requests, voters.clock.keptAlive]).toEqual([[], 0]);
 });
