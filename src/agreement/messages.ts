@@ -91,7 +91,8 @@ export type Message =
       readonly serial: number;
       readonly head: Head;
       readonly isWhole: boolean;
-      readonly changes: readonly RowChange[];
+      /** Encoded `rowChanges`. */
+      readonly changes: Uint8Array;
     }
   | { readonly type: 'call'; readonly id: number; readonly hops: number; readonly call: Call }
   | { readonly type: 'result'; readonly id: number; readonly result: Result }
@@ -127,6 +128,7 @@ export const head: Codec<Head> = {
   },
 };
 
+export const rowChanges = list<RowChange>({ write: rows.writeRowChange, read: rows.readRowChange }, 0, Infinity);
 export const steps = list(blob, 1, STEPS_MAX);
 const position = nullable(struct<ViewPosition>({ founding: id, revision }));
 const voterNodes = list(id, 1, VOTERS_MAX);
@@ -189,7 +191,7 @@ export const message = union<Message>({
     serial: count,
     head,
     isWhole: flag,
-    changes: list({ write: rows.writeRowChange, read: rows.readRowChange }, 0, Infinity),
+    changes: blob,
   },
   call: { id: count, hops: integer(0, 255), call },
   result: { id: count, result },

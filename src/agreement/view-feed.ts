@@ -5,8 +5,10 @@
  */
 import { refuseUnless } from '../../crdts/bytes.ts';
 import type { Member, Peer } from './member.ts';
+import { rowChanges } from './messages.ts';
 import type { MessageOf, ViewPosition } from './messages.ts';
 import type { Route } from './router.ts';
+import { decode } from './wire.ts';
 
 interface Follower {
   readonly serial: number;
@@ -48,13 +50,14 @@ export class ViewFeed {
     }
   }
 
-  onView(peer: Peer, { serial, head, isWhole, changes }: MessageOf<'view'>): void {
+  onView(peer: Peer, { serial, head, isWhole, changes: bytes }: MessageOf<'view'>): void {
     const { view, foundings } = this.#member;
     if (peer !== this.#source || serial !== this.#serial) return;
     foundings.learn(head.founding);
     // A founding that is not current never becomes so, and neither do later messages that build on this one.
     if (!foundings.isCurrent(head.founding.id)) return;
     refuseUnless(isWhole || view.head?.founding.id === head.founding.id, 'a view without its base');
+    const changes = decode(rowChanges, bytes);
     if (isWhole)
       view.replace(
         head,

@@ -32,6 +32,8 @@ export class View {
   readonly #foundings: Foundings;
   #recent: Move[] = [];
   #recentBytes = 0;
+  /** The last result of `changesSince`. Most followers need the same one. */
+  #encoded: { readonly first: number; readonly bytes: Uint8Array } | null = null;
   /** What the platform has not been told. */
   readonly #unreported = new Map<string, RowChange>();
   #reportedHead: Head | null = null;
@@ -80,8 +82,14 @@ export class View {
   changesSince(position: messages.ViewPosition | null): Pick<messages.MessageOf<'view'>, 'isWhole' | 'changes'> {
     const isRelated = position !== null && position.founding === this.head?.founding.id;
     const first = isRelated ? this.#recent.findLastIndex(({ from }) => from <= position.revision) : -1;
-    if (first < 0) return { isWhole: true, changes: this.rows.all().map((row) => changeOf(row, row)) };
-    return { isWhole: false, changes: this.#recent.slice(first).flatMap(({ changes }) => changes) };
+    const isWhole = first < 0;
+    if (this.#encoded?.first !== first) {
+      const changes = isWhole
+        ? this.rows.all().map((row) => changeOf(row, row))
+        : this.#recent.slice(first).flatMap((move) => move.changes);
+      this.#encoded = { first, bytes: encode(messages.rowChanges, changes) };
+    }
+    return { isWhole, changes: this.#encoded.bytes };
   }
 
   takeEffect(): AgreementEffect | null {
@@ -102,6 +110,7 @@ export class View {
 
   #apply(head: Head, changes: readonly RowChange[]): void {
     this.head = head;
+    this.#encoded = null;
     for (const change of changes) {
       const before = this.rows.set(change, change.row);
       if (before?.version !== change.row?.version) this.#unreported.set(keyOf(change), change);

@@ -117,7 +117,8 @@ export class Voter {
     const decoded = decodeSteps(head, steps);
     if (base === null) this.#replaceTable(new Table(this.#options.limits));
     this.#apply(head, steps, decoded);
-    this.#append({ type: 'steps', head, steps });
+    if (base === null) this.#writeWhole(steps);
+    else this.#append({ type: 'steps', head, steps });
     return 'accepted';
   }
 
@@ -188,7 +189,6 @@ export class Voter {
     this.head = null;
     this.#recent = [];
     this.#recentBytes = 0;
-    this.#appendedBytes = Infinity;
   }
 
   #apply(head: Head, steps: readonly Uint8Array[], decoded: readonly TableChanges[]): void {
@@ -215,9 +215,10 @@ export class Voter {
     this.writes.push({ type: 'persist', number: ++this.#written, bytes, isWhole: false });
   }
 
-  #writeWhole(): void {
+  /** `steps` lead from an empty table to this one. */
+  #writeWhole(steps = this.stepsSince(null).steps): void {
     const whole: StoredRecord[] = [{ type: 'start', id: this.name.id }];
-    if (this.head !== null) whole.push({ type: 'steps', head: this.head, steps: this.stepsSince(null).steps });
+    if (this.head !== null) whole.push({ type: 'steps', head: this.head, steps });
     whole.push({ type: 'promise', ballot: this.promised });
     this.#appendedBytes = 0;
     this.writes.push({ type: 'persist', number: ++this.#written, bytes: encode(records, whole), isWhole: true });

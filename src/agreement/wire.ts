@@ -2,8 +2,8 @@
 import { decodeUtf8, encodeUtf8, malformed, Reader, refuseUnless, Writer } from '../../crdts/bytes.ts';
 
 export interface Codec<T> {
-  write(writer: Writer, value: T): void;
-  read(reader: Reader): T;
+  readonly write: (writer: Writer, value: T) => void;
+  readonly read: (reader: Reader) => T;
 }
 
 export type Fields<T> = { readonly [Name in keyof T]-?: Codec<T[Name]> };

@@ -77,7 +77,7 @@ describe('founding', () => {
     const codes = [-1, -2].map(
       (ticket) => (cluster.results.get(ticket) as { error: { code: string } | null }).error?.code,
     );
-    expect(codes.toSorted()).toEqual(['AgreementRefused', undefined]);
+    expect(new Set(codes)).toEqual(new Set(['AgreementRefused', undefined]));
   });
 });
 
