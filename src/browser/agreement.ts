@@ -3,18 +3,17 @@
  * database beside the store's, because tabs load that one into memory.
  */
 import { Reader } from '../../crdts/bytes.ts';
-import type { Gateway } from '../coordination/gateway.ts';
 import { LeafGateway, type LeafParts } from '../coordination/leaf/gateway.ts';
 import type { ViewStorage } from '../coordination/leaf/views.ts';
 import { answered } from '../storage/indexeddb/indexeddb-frames.ts';
+import { invoke, type PageCall } from '../store/coordinating.ts';
 import type { ObserverSlot } from '../store/observer.ts';
 
 const TABLE = 'views';
-const gateways = new WeakMap<ObserverSlot, Gateway>();
 
-export function gatewayOf(slot: ObserverSlot): Gateway {
-  const known = gateways.get(slot);
-  if (known !== undefined) return known;
+/** Idempotent. */
+export function startAgreement(slot: ObserverSlot): void {
+  if (slot.agreement !== undefined) return;
   const { name, dial } = slot.files!;
   const gateway = new LeafGateway({
     store: slot.store as LeafParts['store'],
@@ -22,8 +21,13 @@ export function gatewayOf(slot: ObserverSlot): Gateway {
     finish: () => slot.coordination?.close(),
     storage: typeof name === 'string' ? storageOf(`hearsay agreed: ${name}`, slot) : null,
   });
-  gateways.set(slot, gateway);
-  return gateway;
+  slot.agreement = async () => gateway;
+}
+
+/** Carries out the call of a stand-in. */
+export function carryOut(slot: ObserverSlot, wasComposing: boolean, call: PageCall): unknown {
+  startAgreement(slot);
+  return invoke(slot.store!, wasComposing, call);
 }
 
 const revisionOf = (value: Uint8Array): number => new Reader(value).varint();

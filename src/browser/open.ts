@@ -15,6 +15,7 @@ import { keptToken } from './kept-token.ts';
 import { PageNetwork } from './network.ts';
 import { PageStore } from './page-store.ts';
 import { sha256 } from './sha256.ts';
+import { standIns } from './stand-ins.ts';
 import type { OpenStore } from './tab-coordinator.ts';
 import type * as Seal from './seal.ts';
 import type { Platform } from '../store/platform.ts';
@@ -66,9 +67,8 @@ export async function open(options: OpenOptions): Promise<Store> {
       return seal === null || token === null ? dialInTheOpen : seal.sealedDial(dialSocket, token, self);
     },
   };
-  slot.agreement = async () => (await import('./agreement.ts')).gatewayOf(slot);
   void seal?.guardViews(slot);
-  return opened(store as Store);
+  return opened(Object.assign(store as Store, standIns(slot)));
 }
 
 /** If the code that redeems an invitation cannot be loaded, the link stays for the next attempt. */

@@ -14,9 +14,6 @@ import { checkPresence } from '../node/checks.ts';
 import type { Config } from '../node/options.ts';
 import type { Replication, Write } from '../node/write.ts';
 import type { PresenceWord } from '../protocol/terms.ts';
-import type { Coordinating, QueueWorker } from '../coordination/coordination.ts';
-import type { PageCall } from '../store/coordinating.ts';
-import { isComposing } from '../store/drafting.ts';
 import type { DestroyOptions } from '../store/destroying.ts';
 import type { Inspector } from '../store/inspector.ts';
 import type { WritingHost } from '../store/store-host.ts';
@@ -193,50 +190,12 @@ export class PageStore extends Handles<Write> implements Shown {
   }
 
   // ---------------------------------------------------------------- agreed keys, locks and queues
+  // stand-ins.ts defines these, because a store that no tabs share needs them too.
 
-  agreed(...values: unknown[]): unknown {
-    return this.#handle('agreed', values);
-  }
-
-  lease(...values: unknown[]): unknown {
-    return this.#handle('lease', values);
-  }
-
-  queue(...values: unknown[]): unknown {
-    return this.#handle('queue', values);
-  }
-
-  lock(...values: unknown[]): unknown {
-    return this.#coordinate('lock', values);
-  }
-
-  /** Stands in for a handle. It lacks `then`, symbols and the marks that frameworks look for, such as `__v_raw`. */
-  #handle(kind: keyof Coordinating, given: unknown[]): unknown {
-    return new Proxy(
-      {},
-      {
-        get: (_, method) =>
-          /^then|[\W_]/.test(String(method))
-            ? undefined
-            : (...values: unknown[]) => this.#coordinate(kind, given, method, values),
-      },
-    );
-  }
-
-  /**
-   * Loads the code on first use, so invalid arguments reject instead of throwing. The promise also stands in for a
-   * worker and for a watch.
-   */
-  #coordinate(...values: PageCall): unknown {
-    const wasComposing = isComposing;
-    const result = import('../store/coordinating.ts').then((loaded) => loaded.invoke(this, wasComposing, values));
-    return Object.assign(result, {
-      stop: async () => ((await result) as QueueWorker).stop(),
-      async *[Symbol.asyncIterator]() {
-        yield* (await result) as AsyncIterable<unknown>;
-      },
-    });
-  }
+  declare readonly agreed: unknown;
+  declare readonly lock: unknown;
+  declare readonly lease: unknown;
+  declare readonly queue: unknown;
 
   // ---------------------------------------------------------------- backup, export and import
 

@@ -1,6 +1,6 @@
 /**
  * Gives a store `agreed`, `lock`, `lease` and `queue`. On Node, `open` adds them. A page loads this file on first use
- * (page-store.ts).
+ * (stand-ins.ts).
  */
 import { HearsayError } from '../../crdts/error.ts';
 import { type Coordinating, type Coordination, coordinate } from '../coordination/coordination.ts';

@@ -8,7 +8,7 @@ import { gzipSync } from 'node:zlib';
 import { expect, test } from 'vitest';
 
 /** Raising one is a decision: each kilobyte is waited for. */
-const GZIP_BYTES_MAX = { page: 109_900, seal: 14_700 } as const;
+const GZIP_BYTES_MAX = { page: 109_900, seal: 14_700, agreement: 15_000 } as const;
 
 const BUILD = fileURLToPath(new URL('../../dist/browser/', import.meta.url));
 
@@ -40,4 +40,12 @@ test(`a token adds at most ${GZIP_BYTES_MAX.seal} bytes`, () => {
   console.log(`the seal in a page: ${bytes} bytes gzipped (at most ${GZIP_BYTES_MAX.seal})`);
   expect(bytes).toBeGreaterThan(1_000);
   expect(bytes).toBeLessThanOrEqual(GZIP_BYTES_MAX.seal);
+});
+
+test(`agreed keys, locks and queues add at most ${GZIP_BYTES_MAX.agreement} bytes`, () => {
+  const chunk = readdirSync(BUILD).find((name) => name.startsWith('agreement-')) ?? 'agreement is missing';
+  const bytes = gzipBytesOf([...loadedWith(chunk)].filter((name) => !atOnce.has(name)));
+  console.log(`agreement in a page: ${bytes} bytes gzipped (at most ${GZIP_BYTES_MAX.agreement})`);
+  expect(bytes).toBeGreaterThan(1_000);
+  expect(bytes).toBeLessThanOrEqual(GZIP_BYTES_MAX.agreement);
 });
