@@ -14,7 +14,7 @@
  */
 import { readdirSync, readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
-import { dirname, join } from 'node:path';
+import { dirname, join, posix } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { keyOf, type Node, parse, walk } from './syntax.ts';
 
@@ -36,7 +36,7 @@ export function internalNames(bundled: readonly string[]): ReadonlySet<string> {
 
 const read = (path: string): string => readFileSync(path, 'utf8');
 
-/** The simulator and the console are left out, because a type of theirs could be taken for a public one of that name. */
+/** The simulator and the console are left out, because nothing in a page refers to them. */
 const sourcePaths = (): string[] =>
   ['crdts', 'src']
     .flatMap((dir) =>
@@ -63,27 +63,43 @@ function classify(program: Node, members: Set<string>, kept: Set<string>): void 
 
 /** The members of the types that `hearsay` exports, of the types that those mention, and so on. */
 function publicNames(sources: ReadonlyMap<string, Node>): ReadonlySet<string> {
-  const declarations: (readonly [name: string, declaration: Node])[] = [];
-  walk([...sources.values()], (node) => {
-    if (
-      /^(TSInterface|TSTypeAlias|Class)Declaration$/.test(node.type) &&
-      'id' in node &&
-      node.id?.type === 'Identifier'
-    )
-      declarations.push([node.id.name, node]);
-    // `import { A as B }` makes B another name for A.
-    if (node.type === 'ImportSpecifier') declarations.push([node.local.name, node.imported]);
-  });
   const names = new Set<string>();
-  const collect = (node: Node): boolean => {
-    if (node.type === 'Identifier') names.add(node.name);
-    const isHidden = 'key' in node && (node.key.type === 'PrivateIdentifier' || keyOf(node) === 'constructor');
-    return !isHidden && node.type !== 'BlockStatement' && !('static' in node && node.static);
+  const visited = new Set<string>();
+  const collect = (path: string, root: Node | undefined): void =>
+    walk(root, (node) => {
+      if (node.type === 'Identifier') visit(path, node.name);
+      const isHidden = 'key' in node && (node.key.type === 'PrivateIdentifier' || keyOf(node) === 'constructor');
+      return !isHidden && node.type !== 'BlockStatement' && !('static' in node && node.static);
+    });
+  /** Follows imports, because an internal type can have the name of a public one. */
+  const visit = (path: string, name: string): void => {
+    if (visited.has(`${path} ${name}`)) return;
+    visited.add(`${path} ${name}`);
+    names.add(name);
+    const program = sources.get(path);
+    for (const statement of program?.type === 'Program' ? program.body : []) {
+      const node = ('declaration' in statement && statement.declaration) || statement;
+      if (isTypeNamed(node, name)) collect(path, node);
+      if (!('source' in node) || node.source === null) continue;
+      for (const original of originalsIn(node, name)) visit(posix.join(path, '..', node.source.value), original);
+    }
   };
-  walk(sources.get('src/index.ts'), collect);
-  // A set's iterator also visits what is added meanwhile.
-  for (const name of names) for (const [declared, node] of declarations) if (declared === name) walk(node, collect);
+  collect('src/index.ts', sources.get('src/index.ts'));
   return names;
+}
+
+const isTypeNamed = (node: Node, name: string): boolean =>
+  /^(TSInterface|TSTypeAlias|Class)Declaration$/.test(node.type) && 'id' in node && nameOf(node.id) === name;
+
+const nameOf = (node: Node | null): string => (node?.type === 'Identifier' ? node.name : '');
+
+/** What `name` is called in the module that `statement` imports or re-exports. */
+function originalsIn(statement: Node, name: string): string[] {
+  if (statement.type === 'ExportAllDeclaration') return [name];
+  return ('specifiers' in statement ? statement.specifiers : []).flatMap((each) => {
+    if (each.type === 'ImportSpecifier') return each.local.name === name ? [nameOf(each.imported)] : [];
+    return each.type === 'ExportSpecifier' && nameOf(each.exported) === name ? [nameOf(each.local)] : [];
+  });
 }
 
 /** Every word in TypeScript's declarations of the language and the DOM, and in the bundled packages. */
