@@ -53,7 +53,7 @@ const viewsOf = (name: string): string => `hearsay agreed: ${name}`;
 export async function guardViews(slot: ObserverSlot): Promise<void> {
   try {
     const { name } = slot.files!;
-    if (name && (await indexedDB.databases()).some((each) => each.name === viewsOf(name))) 
+    if (name && (await indexedDB.databases()).some((each) => each.name === viewsOf(name)))
       (await import('./agreement.ts')).startAgreement(slot);
   } catch {
     // Nothing can read the rows before agreement starts, and it then removes them.

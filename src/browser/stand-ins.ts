@@ -27,7 +27,9 @@ export function standIns(slot: ObserverSlot): Record<keyof Coordinating, unknown
         {},
         {
           get: (_, method) =>
-            /^then|[\W_]/.test(String(method)) ? undefined : (...values: unknown[]) => call(kind, given, method, values),
+            /^then|[\W_]/.test(String(method))
+              ? undefined
+              : (...values: unknown[]) => call(kind, given, method, values),
         },
       );
   return {

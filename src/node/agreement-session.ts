@@ -33,7 +33,8 @@ import type { Logger } from './logger.ts';
 type Usage = Record<keyof typeof OPEN_MAX | 'watchedBytes', number>;
 
 const CONNECTION_MAX: Usage = { ...OPEN_MAX, watchedBytes: 2 * TABLE_BYTES_MAX };
-const MEMBER_MAX: Usage = { request: 4_096, wait: 65_536, watch: 65_536, watchedBytes: 256 * 2 ** 20 };
+/** Below the limits of the member's gateway, so that leaves cannot use up what its own calls need. */
+const MEMBER_MAX: Usage = { request: 4_096, wait: 8_192, watch: 8_192, watchedBytes: 256 * 2 ** 20 };
 
 /** Small messages let a leaf on a slow network tell progress from silence. */
 const PART_BYTES = 16 * 1024;

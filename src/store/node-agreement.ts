@@ -4,6 +4,7 @@ import type { AgreementOperator, AgreementReport } from '../coordination/operato
 import { Driver, type LoadedVote } from '../node/agreement/driver.ts';
 import { MemberGateway } from '../node/agreement/gateway.ts';
 import { Operator } from '../node/agreement/operator.ts';
+import { AgreementServer } from '../node/agreement-server.ts';
 import type { Node } from '../node/node.ts';
 import type { Config } from '../node/options.ts';
 import type { Storage } from '../storage/contract.ts';
@@ -13,6 +14,7 @@ export interface MemberAgreement {
   readonly driver: Driver;
   readonly gateway: MemberGateway;
   readonly operator: Operator;
+  readonly server: AgreementServer;
   readonly close: () => Promise<void>;
 }
 
@@ -37,14 +39,16 @@ export function startAgreement(
   const driver = new Driver({ node, store: storage, vote, isWan, logger });
   const gateway = new MemberGateway(driver, node);
   const operator = new Operator(driver, node);
+  const server = new AgreementServer(node, gateway, config.key, logger);
   slot.agreement = async () => gateway;
   Object.defineProperty(store, 'agreement', { value: operator });
   store.on('flushing', () => driver.saveView());
   const close = (): Promise<void> => {
+    server.close();
     gateway.close();
     return driver.close();
   };
-  return { driver, gateway, operator, close };
+  return { driver, gateway, operator, server, close };
 }
 
 /** An operator whose commands all end in `refuse`. */

@@ -18,6 +18,7 @@ import { derive } from '../auth/key.ts';
 import { UserTokens } from '../node/user-tokens.ts';
 import { createToken } from '../auth/issuer.ts';
 import { loadVote } from '../node/agreement/driver.ts';
+import { asksForAgreement } from '../node/agreement-server.ts';
 import { checkOptions } from '../node/config.ts';
 import type { FileServer } from '../node/file-server.ts';
 import type { Config, OpenOptions } from '../node/options.ts';
@@ -91,7 +92,10 @@ export async function open(options: OpenOptions): Promise<Store> {
       return serve(parts, {
         where: listen,
         config,
-        accept: (connection, url) => (files !== null && asksForFiles(url) ? files : peers)?.accept(connection),
+        accept: (connection, url) => {
+          const server = asksForFiles(url) ? files : asksForAgreement(url) ? agreement?.server : null;
+          (server ?? peers)?.accept(connection);
+        },
       });
     },
     inspector: (host) => new Inspector(host),

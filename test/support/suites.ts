@@ -30,6 +30,7 @@ export const LONG: readonly string[] = files(`
   e2e/browser/console-data
   e2e/browser/console-shell
   e2e/browser/console-why
+  e2e/browser/agreement
 `);
 
 /**

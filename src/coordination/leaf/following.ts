@@ -1,5 +1,5 @@
 /** Keeps one range of a leaf's view current, through one member after another, until it is stopped. */
-import { HearsayError } from '../../../crdts/error.ts';
+import { HearsayError, hasCode } from '../../../crdts/error.ts';
 import { Rows } from '../../agreement/table-rows.ts';
 import { TABLE_BYTES_MAX } from '../../protocol/agreement.ts';
 import type { RowRange, ViewedRows } from '../../protocol/agreement.ts';
@@ -7,6 +7,8 @@ import type { Channel } from './channel.ts';
 import { isTokenError } from './members.ts';
 import type { Members } from './members.ts';
 import { Changes } from './waiting.ts';
+
+const RETRY_MS = 1_000;
 
 export class Following {
   /** Notified when rows have arrived, and when `error` is set. */
@@ -38,12 +40,15 @@ export class Following {
   async #run(members: Members): Promise<void> {
     const { signal } = this.#stopped;
     for (;;) {
+      let channel: Channel | null = null;
       try {
-        await this.#follow((await members.channel(signal, Infinity))!);
+        channel = await members.channel(signal, Infinity);
+        await this.#follow(channel!);
       } catch (error) {
-        // Like other local reads, a watch outlasts a sign-in.
-        if (!isTokenError(error) && (error as HearsayError).code !== 'TokenRequired') throw error;
-        await members.changes.next(signal);
+        // A watch outlasts a sign-in, and a member that has no view yet.
+        if (!isTokenError(error) && !hasCode(error, ['TokenRequired', 'NoMajority'])) throw error;
+        if (channel !== null) members.answered(channel, false);
+        await members.changes.next(signal, RETRY_MS);
       }
     }
   }

@@ -23,7 +23,7 @@ import type { ViewStorage } from './views.ts';
 const CONNECT_MS = 1_000;
 /** How long a local read waits for a member if the leaf has older rows, and if it has none. */
 const REFRESH_MS = 1_000;
-const FETCH_MS = 5_000;
+const FETCH_MS = 3_000;
 /** A range stays current for this long after its last use, so that further reads need no round trip. */
 const LINGER_MS = 30_000;
 /** A revision serves as `since` for this long. */
@@ -249,7 +249,7 @@ export class LeafGateway implements Gateway {
   #follow(range: RowRange): Following {
     if (this.#followings.size >= OPEN_MAX.watch) this.#sweep(0, 1);
     if (this.#followings.size >= OPEN_MAX.watch) {
-      const text = `A leaf can watch or read at most ${OPEN_MAX.watch} agreed names at once. Use a prefix.`;
+      const text = `A leaf can watch or read at most ${OPEN_MAX.watch} agreed names at once. End some first.`;
       throw new HearsayError('Overloaded', text);
     }
     this.#sweeper ??= idle(setInterval(() => this.#sweep(LINGER_MS, Infinity), LINGER_MS));

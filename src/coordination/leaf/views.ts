@@ -37,6 +37,8 @@ export const rangeKeyOf = ({ kind, name, isPrefix }: RowRange): string =>
 const contains = (outer: RowRange, inner: RowRange): boolean =>
   isInRange(inner, outer) && (outer.isPrefix === true || inner.isPrefix !== true);
 
+const overlaps = (a: RowRange, b: RowRange): boolean => contains(a, b) || contains(b, a);
+
 export class Views {
   readonly #storage: ViewStorage | null;
   readonly #isInUse: (key: string) => boolean;
@@ -85,7 +87,7 @@ export class Views {
   /** Returns null if no known range covers this one. Rows can be newer than the result's revision. */
   read(range: RowRange): ViewedRows | null {
     const overlapping = [...this.#entries.values()]
-      .filter((entry) => contains(entry.range, range) || contains(range, entry.range))
+      .filter((entry) => overlaps(entry.range, range))
       .sort((a, b) => a.revision - b.revision);
     const [base, ...newer] = overlapping.slice(overlapping.findLastIndex((entry) => contains(entry.range, range)));
     if (base === undefined || !contains(base.range, range)) return null;
@@ -129,9 +131,15 @@ export class Views {
   #trim(): void {
     const isWithin = (): boolean => this.#entries.size <= RANGES_MAX && this.#bytes <= BYTES_MAX;
     if (isWithin()) return;
-    for (const [key] of [...this.#entries].sort(([, a], [, b]) => a.revision - b.revision)) {
+    const kept: RowRange[] = [];
+    for (const [key, { range }] of [...this.#entries].sort(([, a], [, b]) => a.revision - b.revision)) {
       if (isWithin()) return;
-      if (this.#isInUse(key)) continue;
+      if (this.#isInUse(key)) {
+        kept.push(range);
+        continue;
+      }
+      // An older range that stays must take over the newer rows.
+      for (const older of kept) if (overlaps(older, range)) this.#set(older, this.read(older)!, false);
       this.#delete(key);
       this.#unsaved.add(key);
     }
