@@ -12,7 +12,7 @@ import type { Proposal } from './election.ts';
 import type { Member, Peer } from './member.ts';
 import type { Call, MessageOf } from './messages.ts';
 import { isQuorum, isVoter } from './quorum.ts';
-import { Replication } from './replication.ts';
+import { Replicator } from './replication.ts';
 import { Table } from './table.ts';
 import { compareBallots, EPOCH_REVISIONS } from './terms.ts';
 import type { Ballot, Head, VoterName, VoterSet } from './terms.ts';
@@ -41,7 +41,7 @@ export class Leader {
   resignation: string | null = null;
   readonly #member: Member;
   readonly #publish: () => void;
-  readonly #replication: Replication;
+  readonly #replication: Replicator;
   readonly #changes: VoterChanges;
   readonly #timers = new Timers();
   readonly #waiters = new Waiters();
@@ -57,7 +57,7 @@ export class Leader {
     this.#member = member;
     this.ballot = ballot;
     this.#publish = publish;
-    this.#replication = new Replication(member);
+    this.#replication = new Replicator(member);
     this.#changes = new VoterChanges(member, this.#replication);
     this.#progressMs = member.nowMs;
     this.#head = proposal;

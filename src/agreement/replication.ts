@@ -22,7 +22,7 @@ export interface Replica {
   isCaughtUp: boolean;
 }
 
-export class Replication {
+export class Replicator {
   readonly #member: Member;
   readonly replicas = new Map<Peer, Replica>();
 

@@ -5,7 +5,7 @@
 import type { Pending } from './calls.ts';
 import type { Member } from './member.ts';
 import { isQuorum } from './quorum.ts';
-import type { Replication } from './replication.ts';
+import type { Replicator } from './replication.ts';
 import type { Head, VoterName, VoterSet } from './terms.ts';
 
 /** In timeouts: how long a change waits for a member to connect, and for it to catch up. */
@@ -25,14 +25,14 @@ const isSame = (a: readonly VoterName[], b: readonly VoterName[]): boolean =>
 
 export class VoterChanges {
   readonly #member: Member;
-  readonly #replication: Replication;
+  readonly #replication: Replicator;
   #asked: Asked | null = null;
   /** Since when each unnamed run has responded beside the named one. */
   #clones = new Map<string, number>();
   /** The set to change to in the next step. Its newcomers have caught up. */
   ready: VoterSet | null = null;
 
-  constructor(member: Member, replication: Replication) {
+  constructor(member: Member, replication: Replicator) {
     this.#member = member;
     this.#replication = replication;
   }
