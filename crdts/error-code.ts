@@ -25,6 +25,7 @@ export type ErrorCode =
   | 'ClockTooLarge'
   | 'ClockWrong'
   | 'Closing'
+  | 'CommandFailed'
   | 'ClusterMismatch'
   | 'Damaged'
   | 'DependencyMissing'

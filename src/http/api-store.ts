@@ -6,6 +6,7 @@ import type { Place, ScanOptions } from '../../crdts/handles.ts';
 import type { TypeName } from '../../crdts/path.ts';
 import type { Value } from '../../crdts/value.ts';
 import type { Grant } from '../cluster/grants.ts';
+import type { AgreementOperator } from '../coordination/operator.ts';
 
 /** The result of a write. Resolves when the write is durable, with its dots and the members that acknowledged it. */
 export interface Writes extends PromiseLike<Written> {
@@ -43,6 +44,7 @@ export interface ApiSession {
 
 export interface ApiStatus {
   readonly node: string;
+  readonly role?: string;
   readonly state: string;
   /** True once the node has compared clocks with another member since it started, or if it is alone. */
   readonly isReady: boolean;
@@ -137,6 +139,7 @@ export interface ApiItem {
 }
 
 export interface ApiStore extends ApiPlaces {
+  readonly agreement?: AgreementOperator;
   inspect(): ApiInspector;
   /**
    * Streams a backup file of what was durable at one instant. `since` names an earlier backup, for an incremental one.

@@ -105,7 +105,7 @@ export const hasEnded = ({ token }: Caller, authority: Authority | null): boolea
 const rank = (needs: Needs): number => NEEDS.indexOf(needs);
 
 /** Throws `NotPermitted` unless the caller's mode is sufficient for the route. */
-export function checkMode({ mode }: Caller, { needs }: Route): void {
+export function checkMode({ mode }: Caller, { needs }: Pick<Route, 'needs'>): void {
   if (rank(mode) >= rank(needs)) return;
   const text = `The token has mode ${mode}, but this request needs mode ${needs}.`;
   throw new HearsayError('NotPermitted', text, { mode, needs });
@@ -116,12 +116,16 @@ export function checkMode({ mode }: Caller, { needs }: Route): void {
  * that writes, outside those that it may write. Routes that take neither are not restricted.
  */
 export function checkPrefix(caller: Caller, { path, needs, query: known }: Route, part: string, query: Query): void {
-  const isWrite = needs === 'write';
-  const prefixes = isWrite && caller.token !== null ? writableOf(caller.token) : caller.prefixes;
-  if (prefixes === null) return;
+  if (caller.token === null) return;
   const isOfPrefix = known?.['prefix'] !== undefined;
   const key = path.endsWith('/{key}') ? part : isOfPrefix ? (query.text('prefix') ?? '') : undefined;
-  if (key === undefined || prefixes.some((prefix) => key.startsWith(prefix))) return;
+  if (key !== undefined) checkKey(caller, key, needs === 'write', isOfPrefix);
+}
+
+/** Throws `NotPermitted` unless the caller's prefixes allow reading the key, or writing it. */
+export function checkKey(caller: Caller, key: string, isWrite: boolean, isOfPrefix = false): void {
+  const prefixes = isWrite && caller.token !== null ? writableOf(caller.token) : caller.prefixes;
+  if (prefixes === null || prefixes.some((prefix) => key.startsWith(prefix))) return;
   const text = `The token ${isWrite && caller.token?.user !== undefined ? 'may write only' : 'only covers'} keys that begin with ${prefixes.map((prefix) => JSON.stringify(prefix)).join(', ')}. Use such a ${isOfPrefix ? 'prefix' : 'key'}.`;
   throw new HearsayError('NotPermitted', text, { prefixes });
 }

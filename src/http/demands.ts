@@ -166,7 +166,7 @@ function levelOf(query: Query, name: 'w' | 'r'): Level | undefined {
  * Scopes the idempotency key to the token, so that one client's key cannot suppress another client's write. A user
  * token's scope is its user, so that a retry with a renewed token is recognised.
  */
-function operationOf({ token }: Caller, name: string | undefined): string | undefined {
+export function operationOf({ token }: Caller, name: string | undefined): string | undefined {
   if (name === undefined || token === null) return name;
   // A user id has no control characters, so the line break is unambiguous.
   const [scope, text] = token.user === undefined ? [token.id, name] : ['user', `${token.user}\n${name}`];

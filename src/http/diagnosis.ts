@@ -63,6 +63,20 @@ export interface DiagnosedStatus {
       readonly sightings: readonly { readonly isOurs: boolean }[];
     } | null;
   };
+  /** Absent while agreement is off. */
+  readonly agreement?: DiagnosedAgreement | undefined;
+}
+
+interface DiagnosedAgreement {
+  readonly state: string;
+  readonly leader: string | null;
+  readonly voters: readonly { readonly node: string; readonly state: string }[];
+  readonly isChangingVoters: boolean;
+  readonly trustDisks: boolean;
+  readonly bytes: number;
+  readonly jobCounts: { readonly dead: number };
+  readonly queues: readonly { readonly name: string; readonly dead: number }[];
+  readonly failure: { readonly code: string; readonly message: string } | null;
 }
 
 /** Prepares text from another node, such as its name, for display. A terminal must escape control characters. */
@@ -76,7 +90,7 @@ const bad = (text: string, todo: string): Found => ({ state: 'bad', text, todo }
 const warning = (text: string, todo: string): Found => ({ state: 'warning', text, todo });
 const skipped = (text: string): Found => ({ state: 'skipped', text, todo: null });
 
-/** Returns the findings of the checks `open files`, `directory`, `node`, `clocks`, `members` and `LAN`, in that order. */
+/** Returns the findings of all checks, in the order below. */
 export function diagnose({ status, disk, openFilesMax }: NodeFacts, quote: Quote = asIs): Finding[] {
   const checks = {
     'open files': [checkOpenFiles(openFilesMax)],
@@ -84,6 +98,7 @@ export function diagnose({ status, disk, openFilesMax }: NodeFacts, quote: Quote
     node: status === null ? [] : checkNode(status, quote),
     clocks: [...checkOwnClock(status), checkClocks(status)],
     members: status === null ? [] : checkMemberVersions(status),
+    agreement: status === null ? [] : checkAgreement(status, quote),
     LAN: status === null ? [] : checkDiscovery(status, quote),
   };
   return Object.entries(checks).flatMap(([check, all]) => all.map((found) => ({ check, ...found })));
@@ -248,6 +263,86 @@ function checkDiscovery({ peers: { discovery } }: DiagnosedStatus, quote: Quote)
   const ours = discovery.sightings.filter(({ isOurs }) => isOurs).length;
   const others = discovery.sightings.length - ours;
   return [good(`LAN discovery found ${ours} nodes of this cluster and ${others} of other clusters.`)];
+}
+
+// ---------------------------------------------------------------- agreement
+
+/** The same as in protocol/agreement.ts. */
+export const TABLE_BYTES_MAX = 8 * 2 ** 20;
+const NEARLY_FULL = 0.8;
+
+/** Returns nothing while agreement is off. */
+export function checkAgreement(status: DiagnosedStatus, quote: Quote = asIs): Found[] {
+  const { agreement, members } = status;
+  if (agreement === undefined) return [];
+  const { failure, bytes, jobCounts, queues } = agreement;
+  const nameOf = (id: string): string => quote(members.find(({ node }) => node === id)?.name ?? id.slice(0, 8));
+  if (failure !== null) {
+    const text = `This node takes no part in agreement [${failure.code}]: ${sentence(quote(failure.message))}`;
+    return [bad(text, 'Fix the cause and restart the node.')];
+  }
+  // A directory has no connections, so it would report every voter as absent.
+  const found = status.state === 'read-only' ? [] : [checkLeader(agreement, nameOf), ...checkVoters(agreement, nameOf)];
+  if (bytes >= NEARLY_FULL * TABLE_BYTES_MAX) {
+    const text = `The agreement table is ${Math.floor((100 * bytes) / TABLE_BYTES_MAX)}% full. At 8 MiB it refuses new data.`;
+    found.push(
+      warning(text, 'Delete agreed keys and dead letters, or add workers. Keep large values in ordinary keys.'),
+    );
+  }
+  if (jobCounts.dead > 0) {
+    const names = queues.filter(({ dead }) => dead > 0).map(({ name }) => quote(name));
+    const where =
+      names.length === 0 ? '' : `, in ${names.slice(0, 3).join(', ')}${names.length > 3 ? ' and more' : ''}`;
+    const text = `${jobCounts.dead} ${jobCounts.dead === 1 ? 'job is a dead letter' : 'jobs are dead letters'}${where}.`;
+    found.push(warning(text, 'See: hearsay queue list QUEUE --state dead. Then requeue or discard each job.'));
+  }
+  return found;
+}
+
+function checkLeader({ state, leader, voters }: DiagnosedAgreement, nameOf: (id: string) => string): Found {
+  if (state === 'conflict') {
+    return bad(
+      'Agreement was founded twice, by separate parts of the cluster. All its requests are refused.',
+      'Choose one table. On a member that has it, run: hearsay agreement recover',
+    );
+  }
+  if (state === 'available' && leader !== null) {
+    const named = voters.filter((voter) => voter.state === 'named').length;
+    return good(`${nameOf(leader)} leads agreement. Voters ready: ${named} of ${voters.length}.`);
+  }
+  return bad(
+    'Agreement has no leader, so agreed keys, leases and queues are unavailable. Ordinary data is not affected.',
+    'Start or reconnect the missing voters. Only if they are permanently gone: hearsay agreement recover',
+  );
+}
+
+function checkVoters(agreement: DiagnosedAgreement, nameOf: (id: string) => string): Found[] {
+  const { state, voters, trustDisks, isChangingVoters } = agreement;
+  const replace = 'hearsay agreement voters NODE…';
+  const found = voters.flatMap((voter) => {
+    const who = `The voter ${nameOf(voter.node)}`;
+    if (voter.state === 'absent')
+      return [warning(`${who} is not connected.`, `Start it. If it is permanently gone, replace it: ${replace}`)];
+    if (voter.state === 'wiped')
+      return [bad(`${who} has lost its voting state and cannot vote.`, `Name the voters again: ${replace}`)];
+    if (voter.state !== 'restarted') return [];
+    const todo = 'The leader names it within seconds, unless a copy of the node is still running. Stop any copy.';
+    return [warning(`${who} has restarted and is not named yet.`, todo)];
+  });
+  const named = voters.filter((voter) => voter.state === 'named').length;
+  // One more restart would leave no majority of named runs.
+  if (state === 'available' && named < voters.length && 2 * (named - 1) <= voters.length) {
+    const isMissing = voters.some((voter) => voter.state === 'absent' || voter.state === 'wiped');
+    const until = trustDisks || !isMissing ? 'during the restart' : 'until every voter is back, or until a recovery';
+    const todo = 'Wait until "hearsay agreement status" shows every voter as named.';
+    found.push(warning(`Do not restart another voter now: agreement would stop ${until}.`, todo));
+  }
+  if (isChangingVoters) {
+    const text =
+      'The voters are being changed. Until that ends, a majority of both the old and the new ones is needed.';
+    found.push(warning(text, 'Keep all of them running.'));
+  }
+  return found;
 }
 
 // ---------------------------------------------------------------- wall clocks

@@ -9,7 +9,7 @@ import type { AnswerShape, Route } from './route.ts';
 import { object, type Schema, table, TEXT } from './schema.ts';
 
 /** Increase it when the API gains a feature. The major version is the prefix of the routes. */
-const VERSION = '1.1';
+const VERSION = '1.2';
 
 /** Descriptions of the path parameters. */
 const PATH_PARAMETERS: Parameters = {

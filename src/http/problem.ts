@@ -79,6 +79,17 @@ const STATUS_OF_CODE: Readonly<Record<string, number>> = {
   ReaderUnseen: 503,
   PageDamaged: 503,
   StorageFull: 507,
+  InvalidKey: 400,
+  InvalidOption: 400,
+  AgreementOff: 409,
+  AgreementConflict: 409,
+  AgreementRefused: 409,
+  AgreementFull: 507,
+  LockHeld: 409,
+  LeaseLost: 409,
+  NoMajority: 503,
+  // A 4xx would say that the request failed. curl and many libraries repeat a request after 500, 502, 503 and 504.
+  OutcomeUnknown: 520,
 };
 
 /** Returns 500 for a code that is not in the table. */

@@ -123,7 +123,7 @@ export class Query {
 }
 
 function valueOf(name: string, text: string, { type }: Schema): unknown {
-  if (type === 'integer' || type === 'number') return /^-?\d{1,15}(\.\d{1,15})?$/.test(text) ? Number(text) : text;
+  if (type === 'integer' || type === 'number') return /^-?\d{1,16}(\.\d{1,15})?$/.test(text) ? Number(text) : text;
   if (type !== 'boolean') return text;
   if (text === 'true' || text === '') return true;
   if (text === 'false') return false;

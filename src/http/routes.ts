@@ -3,6 +3,9 @@ import { HearsayError } from '../../crdts/error.ts';
 import { documentOf } from './openapi.ts';
 import type { Target } from './request.ts';
 import { json, type Route } from './route.ts';
+import { AGREED_ROUTES } from './routes/agreed.ts';
+import { AGREEMENT_ROUTES } from './routes/agreement.ts';
+import { GATEWAY_ROUTES } from './routes/agreement-gateway.ts';
 import { CARE_ROUTES } from './routes/maintenance.ts';
 import { CLUSTER_ROUTES } from './routes/cluster.ts';
 import { INSPECT_ROUTES } from './routes/inspect.ts';
@@ -30,6 +33,9 @@ const DOCUMENT_ROUTE: Route = {
 export const ROUTES: readonly Route[] = [
   ...KEY_ROUTES,
   RESOLVE_ROUTE,
+  ...AGREED_ROUTES,
+  ...AGREEMENT_ROUTES,
+  ...GATEWAY_ROUTES,
   ...INSPECT_ROUTES,
   ...CLUSTER_ROUTES,
   RIGHTS_ROUTE,

@@ -254,6 +254,10 @@ const CHECKED_ELSEWHERE = new Set<string>([
   'POST /v1/invitations/redeem',
   // test/http/operator.test.ts
   'GET /v1/backup-download',
+  // test/http/agreed.test.ts
+  ...ROUTES.filter(({ path }) => /^\/v1\/(agree|leases|queues)/.test(path)).map(
+    (each) => `${each.method} ${each.path}`,
+  ),
   ...STREAMS.map((stream) => stream.join(' ')),
 ]);
 

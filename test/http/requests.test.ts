@@ -30,11 +30,15 @@ beforeAll(async () => {
   const noted = (fields: object, message: string): void => void failures.push({ ...fields, message });
   const logger = { debug() {}, info() {}, warn() {}, error: noted };
   store = await open({ dir, durability: 'relaxed', key: generateKey(), listen: { port: 0, serve: 'docs' }, logger });
+  await store.agreement.init();
+  await store.agreed('a').set(1);
+  await store.lease('a').acquire({ ttlMs: 600_000 });
   const document = (await (await fetch(`${store.address}/v1/openapi.json`)).json()) as Document;
   const { clock } = (await (await fetch(`${store.address}/v1/clock`)).json()) as { clock: string };
   const known = {
     key: ['a', 'user:1', 'user:2'],
     prefix: ['', 'user:'],
+    name: ['user:1'],
     type: ['counter', 'set'],
     'hearsay-session': ['new'],
     clock: [clock],
@@ -81,7 +85,7 @@ const textOf = (value: unknown): string => (isText(value) ? value : (JSON.string
 function requestsOf(operation: Operation, known = components): fc.Arbitrary<Sent> {
   const { method, path, parameters, requestBody } = operation;
   const of = (place: string): fc.Arbitrary<Record<string, unknown>> => {
-    const here = parameters.filter((each) => each.in === place);
+    const here = parameters.filter((each) => each.in === place && !(isVoted(operation) && each.name === 'timeoutMs'));
     const record = Object.fromEntries(here.map((each) => [each.name, parameterValues(each, known)]));
     // Few at a time: else nothing but refusals would be left, since not all go together.
     const values = fc.record(record, { requiredKeys: place === 'path' ? here.map(({ name }) => name) : [] });
@@ -92,7 +96,7 @@ function requestsOf(operation: Operation, known = components): fc.Arbitrary<Sent
       );
   };
   const schema = requestBody?.content['application/json']?.schema as JsonSchema | undefined;
-  const bodies = schema === undefined ? fc.constant(undefined) : valuesOf(schema, known).map(textOf);
+  const bodies = schema === undefined ? fc.constant(undefined) : valuesOf(schema, known).map(withShortWait).map(textOf);
   return fc.tuple(of('path'), of('query'), of('header'), bodies).map(([inPath, inQuery, inHeader, body]) => ({
     operation: nameOf(operation),
     method,
@@ -103,6 +107,20 @@ function requestsOf(operation: Operation, known = components): fc.Arbitrary<Sent
     headers: Object.fromEntries(Object.entries(inHeader).map(([name, value]) => [name, headerText(textOf(value))])),
     body,
   }));
+}
+
+/** A short timeout of these routes would race with the voters' disks. */
+const isVoted = ({ path }: Operation): boolean => /^\/v1\/(agreed|leases|queues)/.test(path);
+
+/** A request for a held lease or an empty queue would wait for up to a minute. */
+function withShortWait(body: unknown): unknown {
+  const { waitMs } = body as { waitMs?: number };
+  return waitMs === undefined ? body : { ...(body as object), waitMs: waitMs % 3 };
+}
+
+/** A random `since` is outside of what the voters remember, so the outcome of its request is unknown. */
+function expectNoFailure({ headers }: Sent, status: number, text: string): void {
+  if (status !== 520 || headers['idempotency-key'] === undefined) expect(status, text).toBeLessThan(500);
 }
 
 const isList = ({ parameters }: Operation, name: string): boolean =>
@@ -279,7 +297,7 @@ test('every answer is one that the document has, and no request harms the node',
         const { operation: name, fault } = request;
         const operation = operationOf(name);
         const { status, type, headers, text } = await send(request);
-        expect(status, text).toBeLessThan(500);
+        expectNoFailure(request, status, text);
         expect(headers['x-request-id']).toBeDefined();
         if (fault !== undefined) expect(status, `${fault}: ${text}`).toBeGreaterThanOrEqual(400);
         if (status < 400) answered.set(name, (answered.get(name) ?? 0) + 1);
@@ -311,11 +329,19 @@ test('whoever has a token for some keys learns nothing of others, and changes no
   for (const key of secrets) {
     await store.register(key).set(marker);
     await store.set(key).add(marker);
+    await store.agreed(key).set(marker);
+    await store.queue(key).add(marker);
+    await store.lease(key).acquire({ owner: marker, ttlMs: 600_000 });
     await store.map(key).field(marker).counter().add(7);
   }
   const token = await store.createToken({ name: 'users', mode: 'write', prefixes: ['user:'] });
   const headers = { authorization: `Bearer ${token}` };
-  const known = { ...components.known, key: [...own, ...secrets], prefix: ['user:', 'secret:', '', 'user'] };
+  const known = {
+    ...components.known,
+    key: [...own, ...secrets],
+    name: [...own, ...secrets],
+    prefix: ['user:', 'secret:', '', 'user'],
+  };
   const before = secrets.map((key) => store.copies(key).events);
   const answered = new Map<string, number>();
   for (const each of contract.operations) {
@@ -334,7 +360,7 @@ test('whoever has a token for some keys learns nothing of others, and changes no
       isAnswered,
       fc.asyncProperty(requests, async (request) => {
         const { status, text } = await send(request);
-        expect(status, text).toBeLessThan(500);
+        expectNoFailure(request, status, text);
         expect(text).not.toContain(marker);
         if (status < 400) answered.set(request.operation, (answered.get(request.operation) ?? 0) + 1);
       }),
@@ -342,6 +368,7 @@ test('whoever has a token for some keys learns nothing of others, and changes no
   }
   expect(secrets.map((key) => store.copies(key).events)).toEqual(before);
   for (const key of secrets) expect(store.register(key).get()).toBe(marker);
+  for (const key of secrets) expect((await store.agreed(key).get()).value).toBe(marker);
   // What it may ask was asked, and what it may not was not answered.
   for (const name of PERMITTED) expect([...answered.keys()]).toContain(name);
   for (const name of ['GET /v1/tokens', 'POST /v1/tokens', 'GET /v1/clock', 'POST /v1/leave']) {
@@ -357,4 +384,7 @@ const NEVER_ANSWERED = new Set([
   'POST /v1/invitations/redeem',
   'POST /v1/compare',
   'GET /v1/backup-download',
+  'POST /v1/agreement/init',
+  'PUT /v1/agreement/voters',
+  'POST /v1/agreement/recover',
 ]);

@@ -1,6 +1,7 @@
 /** Cluster routes: status, membership, leaving and tokens. */
 import { HearsayError } from '../../../crdts/error.ts';
 import { parseToken, TOKEN_MODES, type TokenMode } from '../../auth/token.ts';
+import { REPORT, statusOf } from '../agreement/report.ts';
 import { type Answer, type Call, json, type Route } from '../route.ts';
 import {
   BOOLEAN,
@@ -122,6 +123,7 @@ const STATUS: Schema = object(
       swarmConnections: orNull(COUNT),
     }),
     refused: COUNTS,
+    'agreement?': REPORT,
   },
   { title: 'Status', description: 'The status of the node: `StoreStatus` in the library.' },
 );
@@ -146,7 +148,7 @@ export const CLUSTER_ROUTES: readonly Route[] = [
     summary: 'Get the status of the node',
     needs: 'read',
     answer: json(STATUS),
-    handle: ({ store }) => ({ json: store.status() }),
+    handle: (call) => ({ json: statusOf(call) }),
   },
   {
     method: 'GET',
@@ -171,7 +173,7 @@ export const CLUSTER_ROUTES: readonly Route[] = [
     needs: 'admin',
     query: { force: { schema: BOOLEAN, description: 'Remove the member even if it is connected.' } },
     answer: json(object({ node: ID, status: oneOf('removed') })),
-    codes: ['MemberAlive', 'MemberUnknown', 'RemoveSelf', 'StorageReadOnly'],
+    codes: ['AgreementRefused', 'MemberAlive', 'MemberUnknown', 'RemoveSelf', 'StorageReadOnly'],
     handle: removeMember,
   },
   {
@@ -181,7 +183,7 @@ export const CLUSTER_ROUTES: readonly Route[] = [
     needs: 'admin',
     body: object({ 'timeoutMs?': integer(1, LEAVE_MS_MAX) }),
     answer: json(object({ node: ID, status: oneOf('left') })),
-    codes: ['LeaveFailed', 'Leaving'],
+    codes: ['AgreementRefused', 'NoMajority', 'LeaveFailed', 'Leaving'],
     handle: leaveCluster,
   },
   {

@@ -3,6 +3,7 @@ import { statfs } from 'node:fs/promises';
 import { HearsayError } from '../../../crdts/error.ts';
 import { openFilesMax } from '../../system/open-files.ts';
 import { METRICS_CONTENT_TYPE } from '../../telemetry/prometheus.ts';
+import { statusOf } from '../agreement/report.ts';
 import { diagnose, type DiagnosedStatus, type NodeFacts } from '../diagnosis.ts';
 import { type Answer, type Call, json, type Route } from '../route.ts';
 import { COUNT, list, object, oneOf, orNull, TEXT } from '../schema.ts';
@@ -65,8 +66,8 @@ export const NODE_ROUTES: readonly Route[] = [
   },
 ];
 
-async function doctor({ store }: Call): Promise<Answer> {
-  const status = store.status() as unknown as DiagnosedStatus & { readonly storage: { readonly dir: string | null } };
+async function doctor(call: Call): Promise<Answer> {
+  const status = statusOf(call) as DiagnosedStatus & { readonly storage: { readonly dir: string | null } };
   // `openFilesMax` knows the limit only on Linux.
   const limit = process.platform === 'linux' ? openFilesMax() : null;
   const all = diagnose({ status, disk: await diskOf(status.storage.dir), openFilesMax: limit });
