@@ -39,6 +39,8 @@ export default defineConfig({
   input: { console: 'src/console/main.ts' },
   platform: 'browser',
   plugins: [assets()],
+  // The client would load it for a lock or a queue, and the console uses neither.
+  external: [/[/\\]client[/\\]gateway\.ts$/],
   transform: { target: 'es2022' },
   // The packages may be links to a directory elsewhere.
   resolve: { symlinks: false },

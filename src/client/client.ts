@@ -5,12 +5,14 @@
  *     await client.register('greeting').set('hello', { w: 'quorum' });
  *     for await (const item of client.watch('user:')) …
  *
- * A client holds no connection or state, so it is cheap to create and needs no closing. Values are exactly those of the
+ * A client holds no connection, so it is cheap to create and needs no closing. Values are exactly those of the
  * library, including bigints, dates and bytes. Errors are `ClientError`, with the codes in docs/reference/ERRORS.md. An
  * aborted call throws the reason of its signal.
  */
 import { fromAnswer, type Json, toJson } from '../http/json.ts';
 import type { Storable, Value } from '../../crdts/value.ts';
+import type { AgreedKey, HeldLock, LeaseHandle, LockOptions, Queue } from '../coordination/coordination.ts';
+import type { AgreementReport, InitOptions, RecoverOptions } from '../coordination/operator.ts';
 import type {
   BucketDigests,
   ClockAnswer as Clock,
@@ -44,6 +46,7 @@ import type {
   Usage,
   Written,
 } from './shapes.ts';
+import { lazyHandle, loaded } from './coordinating.ts';
 import { eventsOf, type ServerEvent } from './events.ts';
 import {
   type BiasOption,
@@ -164,6 +167,17 @@ export interface ReportPage {
   readonly limit?: number | undefined;
 }
 
+/** The operator's calls, as in `store.agreement`. Each resolves to the status, and all but `status` need mode admin. */
+export interface RemoteAgreement {
+  status(options?: CallOptions): Promise<AgreementReport>;
+  init(options?: InitOptions & CallOptions): Promise<AgreementReport>;
+  recover(options: RecoverOptions & CallOptions): Promise<AgreementReport>;
+  setVoters(ids: readonly string[], options?: CallOptions): Promise<AgreementReport>;
+}
+
+/** The node ends these calls after about 30 seconds. */
+const AGREEMENT_MS = 30_000;
+
 /** The text has about 100 lines, plus 15 for each of up to 100 members. */
 const METRICS_BYTES_MAX = 8 * 2 ** 20;
 
@@ -224,6 +238,44 @@ export class Client extends Keys {
    */
   watch(prefix = '', options: WatchOptions = {}): AsyncGenerator<WatchItem, void> {
     return watch(this.#sender, prefix, options, this.#socketClass);
+  }
+
+  // ---------------------------------------------------------------- agreement (docs/guides/AGREEMENT.md)
+
+  /** Returns a handle for a linearizable key. Its local view is that of the node. */
+  agreed<T extends Storable<T> = Value>(key: string): AgreedKey<T> {
+    return lazyHandle(this.#sender, 'agreed', key);
+  }
+
+  /** Waits for the lease `name`, and runs `run` while this client renews it. */
+  async lock<Result>(
+    name: string,
+    run: (lock: HeldLock) => Result | Promise<Result>,
+    options?: LockOptions,
+  ): Promise<Result> {
+    return (await loaded(this.#sender)).lock(name, run, options);
+  }
+
+  lease(name: string): LeaseHandle {
+    return lazyHandle(this.#sender, 'lease', name);
+  }
+
+  queue<T extends Storable<T> = Value>(name: string): Queue<T> {
+    return lazyHandle(this.#sender, 'queue', name);
+  }
+
+  get agreement(): RemoteAgreement {
+    const send = (
+      method: string,
+      path: string,
+      { signal, ...body }: CallOptions & InitOptions = {},
+    ): Promise<AgreementReport> => this.#ask(method, `/v1/agreement/${path}`, { body, signal, waitMs: AGREEMENT_MS });
+    return {
+      status: ({ signal } = {}) => this.#ask('GET', '/v1/agreement', { signal }),
+      init: (options) => send('POST', 'init', options),
+      recover: (options) => send('POST', 'recover', options),
+      setVoters: (voters, options) => send('PUT', 'voters', { ...options, voters }),
+    };
   }
 
   // ---------------------------------------------------------------- the node and its cluster

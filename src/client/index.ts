@@ -35,6 +35,26 @@ export type {
   VerifyReport,
   WaitsFor,
 } from '../inspect/reports.ts';
+export type {
+  AddJobOptions,
+  AgreedKey,
+  AgreedReadOptions,
+  AgreedUpdate,
+  AgreedValue,
+  HeldLock,
+  Job,
+  Lease,
+  LeaseHandle,
+  LeaseHolder,
+  LeaseOptions,
+  LockOptions,
+  Queue,
+  QueueCounts,
+  QueuedJob,
+  QueueWorker,
+  WorkOptions,
+} from '../coordination/coordination.ts';
+export type { AgreementReport, InitOptions, RecoverOptions } from '../coordination/operator.ts';
 export { fromJson, type Json, parseJson, toJson } from '../http/json.ts';
 export type { Value } from '../../crdts/value.ts';
 export type * from './shapes.ts';
@@ -44,6 +64,7 @@ export {
   type ClientOptions,
   type IssueOptions,
   type ListOptions,
+  type RemoteAgreement,
   type RemoteSession,
   type ReportPage,
   type TokenOptions,

@@ -2,6 +2,7 @@
  * Types of the responses specified in docs/reference/HTTP.md. They are not imported from the store, because the
  * store's type declarations need @types/node. A test keeps the two consistent.
  */
+import type { AgreementReport } from '../coordination/operator.ts';
 import type { Value } from '../../crdts/value.ts';
 
 export type TypeName = 'register' | 'counter' | 'flag' | 'flag-disable-wins' | 'set' | 'set-remove-wins' | 'map';
@@ -151,6 +152,8 @@ export interface Target {
 
 /** The response of `GET /v1/status`. It has more fields than are declared here; see docs/reference/HTTP.md. */
 export interface Status {
+  /** Absent while agreement is off. */
+  readonly agreement?: AgreementReport;
   readonly cluster: string | null;
   readonly node: string;
   readonly name: string;
