@@ -82,3 +82,68 @@ tests:
             exp_annotations: { summary: ann has 476.8MiB of disk space left }
           - exp_labels: { severity: page, instance: bob }
             exp_annotations: { summary: bob has 46.57GiB of disk space left }
+
+  - interval: 1m
+    input_series:
+      - series: hearsay_agreement_state{instance="ann", state="available"}
+        values: "1x20"
+      - series: hearsay_agreement_state{instance="bob", state="unavailable"}
+        values: "0 1 0 0 1x16"
+      - series: hearsay_agreement_leading{instance="ann"}
+        values: "1x20"
+      - series: hearsay_agreement_leading{instance="bob"}
+        values: "0x20"
+      - series: hearsay_agreement_voters{instance="ann", state="named"}
+        values: "3 2 3 3 2x16"
+      - series: hearsay_agreement_voters{instance="ann", state="absent"}
+        values: "0 1 0 0 1x16"
+      - series: hearsay_agreement_voters{instance="bob", state="absent"}
+        values: "2x20"
+      - series: hearsay_agreement_leader_changes_total{instance="ann"}
+        values: "1x5 3x15"
+      - series: hearsay_agreement_leader_changes_total{instance="bob"}
+        values: "0+1x20"
+      - series: hearsay_agreement_table_bytes{job="hearsay", instance="ann"}
+        values: "50x5 90x15"
+      - series: hearsay_agreement_table_limit_bytes{job="hearsay", instance="ann"}
+        values: "100x20"
+      - series: hearsay_agreement_jobs{job="hearsay", instance="ann", state="dead"}
+        values: "0 2x20"
+      - series: hearsay_agreement_jobs{job="hearsay", instance="ann", state="ready"}
+        values: "9x20"
+    alert_rule_test:
+      # An election and a restart do not alert.
+      - eval_time: 3m
+        alertname: HearsayAgreementUnavailable
+        exp_alerts: []
+      - eval_time: 7m
+        alertname: HearsayVoterMissing
+        exp_alerts: []
+      - eval_time: 6m
+        alertname: HearsayAgreementUnavailable
+        exp_alerts:
+          - exp_labels: { severity: page, instance: bob, state: unavailable }
+            exp_annotations: { summary: "bob cannot serve agreed keys, leases or queues: unavailable" }
+      - eval_time: 10m
+        alertname: HearsayVoterMissing
+        exp_alerts:
+          - exp_labels: { severity: page, instance: ann }
+            exp_annotations: { summary: "The leader ann lacks 1 of its voters. Do not restart another voter." }
+      - eval_time: 16m
+        alertname: HearsayLeaderUnstable
+        exp_alerts:
+          - exp_labels: { severity: ticket, instance: bob }
+            exp_annotations: { summary: bob sees the agreement leader change often }
+      - eval_time: 5m
+        alertname: HearsayAgreementAlmostFull
+        exp_alerts: []
+      - eval_time: 12m
+        alertname: HearsayAgreementAlmostFull
+        exp_alerts:
+          - exp_labels: { severity: ticket, job: hearsay }
+            exp_annotations: { summary: The agreement table is 90% full }
+      - eval_time: 17m
+        alertname: HearsayDeadLetters
+        exp_alerts:
+          - exp_labels: { severity: ticket, job: hearsay }
+            exp_annotations: { summary: 2 jobs have failed their last attempt }

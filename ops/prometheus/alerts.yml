@@ -118,3 +118,32 @@ groups:
         labels: { severity: page }
         annotations:
           summary: "{{ $labels.instance }} keeps restarting"
+      - alert: HearsayAgreementUnavailable
+        expr: hearsay_agreement_state{state!="available"} == 1
+        for: 1m
+        labels: { severity: page }
+        annotations:
+          summary: "{{ $labels.instance }} cannot serve agreed keys, leases or queues: {{ $labels.state }}"
+      - alert: HearsayVoterMissing
+        expr: sum by (instance) (hearsay_agreement_voters{state!="named"}) > 0 and on (instance) hearsay_agreement_leading == 1
+        for: 5m
+        labels: { severity: page }
+        annotations:
+          summary: "The leader {{ $labels.instance }} lacks {{ $value }} of its voters. Do not restart another voter."
+      - alert: HearsayLeaderUnstable
+        expr: sum by (instance) (increase(hearsay_agreement_leader_changes_total[15m])) > 10
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $labels.instance }} sees the agreement leader change often"
+      - alert: HearsayAgreementAlmostFull
+        expr: max by (job) (hearsay_agreement_table_bytes / hearsay_agreement_table_limit_bytes) > 0.8
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          summary: "The agreement table is {{ $value | humanizePercentage }} full"
+      - alert: HearsayDeadLetters
+        expr: max by (job) (hearsay_agreement_jobs{state="dead"}) > 0
+        for: 15m
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $value }} jobs have failed their last attempt"

@@ -110,7 +110,8 @@ export async function open(options: OpenOptions): Promise<Store> {
       return createToken(key, claims);
     },
     userTokens: (node) => new UserTokens(node, key),
-    exporter: (look) => prometheusExporter(() => observe(look, dir)),
+    exporter: (look) =>
+      prometheusExporter(async () => ({ ...(await observe(look, dir)), agreement: agreement?.operator.status() })),
     warn: ({ message, code }) => process.emitWarning(message, { type: 'HearsayWarning', code }),
   });
   return begun.then(withCoordination).then(opened, async (error: unknown) => {

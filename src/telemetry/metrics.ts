@@ -9,6 +9,8 @@
  * ⚑ bounded: label values come from fixed lists, API routes, and up to `PEERS_MAX` members (the rest are counted in
  * `hearsay_peers_unlisted`). Except for a member's name, no value chosen by a client, a peer or a key becomes a label.
  */
+import type { AgreementStatus } from '../agreement/contract.ts';
+import { TABLE_BYTES_MAX } from '../protocol/agreement.ts';
 import type { ReplicaMeasures, ReplicaStatus } from '../replica/contract.ts';
 import { type Counts, type Histogram, OTHERS } from './histogram.ts';
 import type { HttpMeter } from './http-meter.ts';
@@ -28,6 +30,8 @@ export interface Metric {
   /** What the metric measures and how to interpret it. */
   readonly help: string;
   readonly samples: (observed: Observed) => readonly Sample[];
+  /** If it returns false, a scrape omits even the metric's name and help text. */
+  readonly isPresent?: (observed: Observed) => boolean;
 }
 
 /** A snapshot of a node. */
@@ -65,6 +69,13 @@ export interface Observed {
   };
   /** Connections rejected at the port, by reason. */
   readonly refused: Readonly<Record<string, number>>;
+  /** Absent on a leaf. */
+  readonly agreement?: ObservedAgreement | undefined;
+}
+
+interface ObservedAgreement extends AgreementStatus {
+  readonly queueCount: number;
+  readonly failure: object | null;
 }
 
 /** The most members with their own series. Each adds about 15 lines. Monitor a larger cluster by its totals. */
@@ -615,6 +626,95 @@ const STORAGE: readonly Metric[] = [
   ),
 ];
 
+const isAgreementOn = ({ agreement }: Observed): boolean =>
+  agreement !== undefined && (agreement.state !== 'off' || agreement.failure !== null);
+
+const ofAgreement =
+  (read: (agreement: ObservedAgreement, observed: Observed) => ReturnType<Read>): Read =>
+  (observed) =>
+    isAgreementOn(observed) ? read(observed.agreement as ObservedAgreement, observed) : null;
+
+const AGREEMENT: readonly Metric[] = [
+  gauge(
+    'agreement_state',
+    '1 for the current state: available, unavailable (no leader), conflict (founded twice) or failed (on this node).',
+    ofAgreement(({ state, failure }) =>
+      oneOf('state', ['available', 'unavailable', 'conflict', 'failed'], failure === null ? state : 'failed'),
+    ),
+    { labels: ['state'] },
+  ),
+  gauge(
+    'agreement_leading',
+    '1 if this node is the leader.',
+    ofAgreement(({ leader }, { status }) => leader === status.node),
+  ),
+  gauge(
+    'agreement_voters',
+    'Voters by state, as this node sees them: named, restarted, wiped or absent. All should be named.',
+    ofAgreement(({ voters }) =>
+      countBy(
+        'state',
+        ['named', 'restarted', 'wiped', 'absent'],
+        voters.map(({ state }) => state),
+      ),
+    ),
+    { labels: ['state'] },
+  ),
+  counter(
+    'agreement_leader_changes',
+    'Changes of the leader that this node has seen.',
+    ofAgreement(({ counts }) => counts['leaders'] ?? 0),
+  ),
+  counter(
+    'agreement_elections',
+    'Elections that this node has started.',
+    ofAgreement(({ counts }) => counts['elections'] ?? 0),
+  ),
+  counter(
+    'agreement_steps',
+    'Steps of the agreement table. One step decides all requests that are waiting.',
+    ofAgreement(({ counts }) => counts['steps'] ?? 0),
+  ),
+  gauge(
+    'agreement_revision',
+    "The revision of this node's view. It is about equal on all members.",
+    ofAgreement(({ revision }) => revision),
+  ),
+  gauge(
+    'agreement_table_bytes',
+    'Size of the agreement table.',
+    ofAgreement(({ bytes }) => bytes),
+    { unit: 'bytes' },
+  ),
+  gauge(
+    'agreement_table_limit_bytes',
+    'The size at which the table refuses new data.',
+    ofAgreement(() => TABLE_BYTES_MAX),
+    { unit: 'bytes' },
+  ),
+  gauge(
+    'agreement_keys',
+    'Agreed keys.',
+    ofAgreement(({ keyCount }) => keyCount),
+  ),
+  gauge(
+    'agreement_leases',
+    'Held leases.',
+    ofAgreement(({ leaseCount }) => leaseCount),
+  ),
+  gauge(
+    'agreement_queues',
+    'Queues that have jobs.',
+    ofAgreement(({ queueCount }) => queueCount),
+  ),
+  gauge(
+    'agreement_jobs',
+    'Jobs in all queues, by state: delayed, ready, claimed or dead. GET /v1/queues has the depth of each queue.',
+    ofAgreement(({ jobCounts }) => Object.entries(jobCounts).map(([state, value]) => ({ labels: { state }, value }))),
+    { labels: ['state'] },
+  ),
+].map((each) => ({ ...each, isPresent: isAgreementOn }));
+
 /** The sections of docs/reference/METRICS.md, in order. */
 export const METRICS_BY_PART: ReadonlyMap<string, readonly Metric[]> = new Map([
   ['Node', IDENTITY],
@@ -624,6 +724,7 @@ export const METRICS_BY_PART: ReadonlyMap<string, readonly Metric[]> = new Map([
   ['Discovery and connections', NETWORK],
   ['HTTP API', API],
   ['Storage', STORAGE],
+  ['Agreement (only while it is on)', AGREEMENT],
 ]);
 
 export const METRICS: readonly Metric[] = [...METRICS_BY_PART.values()].flat();

@@ -2,7 +2,7 @@
  * Exports metrics in Prometheus format through `prom-client`. The package is loaded at the first scrape, so it costs
  * nothing on a node that is never scraped. If it is missing, the error says what to install.
  *
- * Each store has its own registry, filled from one snapshot at each scrape. Nothing is counted here. Process metrics
+ * Each scrape has its own registry, filled from one snapshot of the store. Nothing is counted here. Process metrics
  * (memory, CPU, event-loop lag, garbage collection) come from prom-client's default collectors, which start once per
  * process.
  */
@@ -34,12 +34,9 @@ export function prometheusExporter(
   observe: () => Promise<Observed>,
   load: () => Promise<Client> = () => import(/* webpackIgnore: true */ 'prom-client'),
 ): Exporter {
-  let observed: Observed | null = null;
-  let registry: Registry | undefined;
   return async () => {
     const client = await loaded(load);
-    registry ??= registryOf(client, () => observed as Observed);
-    observed = await observe();
+    const registry = registryOf(client, await observe());
     const [own, process] = await Promise.all([registry.metrics(), processRegistry(client).metrics()]);
     return `${own}\n${process}`;
   };
@@ -67,13 +64,14 @@ function processRegistry(client: Client): Registry {
   return registry;
 }
 
-function registryOf(client: Client, observed: () => Observed): Registry {
+function registryOf(client: Client, observed: Observed): Registry {
   const registry = new client.Registry();
   for (const metric of METRICS) {
+    if (metric.isPresent?.(observed) === false) continue;
     // The minimal interface that a registry needs. prom-client's classes do their own counting, which is not needed.
     const collected = {
       ...headOf(metric),
-      get: async () => ({ ...headOf(metric), values: linesOf(metric, observed()) }),
+      get: async () => ({ ...headOf(metric), values: linesOf(metric, observed) }),
     };
     registry.registerMetric(collected as unknown as Parameters<Registry['registerMetric']>[0]);
   }
