@@ -7,6 +7,7 @@ import { html } from '../html.ts';
 import { usePoll } from '../poll.ts';
 import { useSession } from '../session.ts';
 import { ErrorNotice, Loading, PageHeader } from '../states.ts';
+import { Agreement } from './agreement.ts';
 import { graphOf } from './graph.ts';
 import { type History, recorded } from './history.ts';
 import { ClusterMap } from './map.ts';
@@ -57,5 +58,6 @@ export function ClusterPage(): VNode {
       <p class="muted small">
         φ grows while a member is silent. The line shows the last minute; above the dashes, the member is suspect. Lag counts writes.
       </p>
-    </section>`;
+    </section>
+    <${Agreement} status=${status} />`;
 }

@@ -60,3 +60,18 @@ test.skipIf(!hasChromium)('a single node fits a phone, and has no demo panel', {
   const loaded = await page.evaluate(() => performance.getEntriesByType('resource').map(({ name }) => name));
   expect(loaded.filter((url) => /panel|demo/.test(url))).toEqual([]);
 });
+
+test.skipIf(!hasChromium)('agreement appears once it is on, with names as text', { timeout: 60_000 }, async () => {
+  const store = await openNode({ name: 'ann' });
+  const page = await browser.open(store, PHONE);
+  const section = page.getByRole('region', { name: 'Agreement' });
+  await page.getByText('All writes are on this node only').waitFor();
+  expect(await section.count()).toBe(0);
+  await store.agreement.init();
+  const { token } = await store.lease(MARKUP).acquire({ owner: 'x'.repeat(80), ttlMs: 60_000 });
+  await store.queue('mail').add(1);
+  await section.getByText('mail').waitFor();
+  const rows = await section.locator('tbody tr').allTextContents();
+  expect(rows).toEqual(['annleadernamed', `${MARKUP}${'x'.repeat(80)}${token}1 min`, 'mail1000']);
+  expect(await page.evaluate(() => document.documentElement.scrollWidth)).toBeLessThanOrEqual(PHONE.viewport.width);
+});
