@@ -39,7 +39,7 @@ function tokenOf(file: string | undefined, env = process.env): string | undefine
 }
 
 /** A stream has its own connection, so that it does not hold up the other requests of a command in the shell. */
-const STREAM = /\/v1\/(watch|verify|backup|export)$/;
+const STREAM = /\/v1\/(watch|verify|backup|export|agreement\/(watch|wait))$/;
 
 const overNodeHttp: Fetch = (target, { method, headers, body, signal }) => {
   const url = new URL(target);

@@ -14,6 +14,14 @@ export const EXIT = {
   unreachable: 3,
   /** `diff` could not determine whether the nodes are equal. */
   undecided: 4,
+  /** A comparison was lost, or a lease is held. Nothing was changed. */
+  lostComparison: 5,
+  /** No majority of the voters is available. The request was not executed. */
+  noMajority: 6,
+  /** The request may or may not have been executed. */
+  outcomeUnknown: 7,
+  /** A lease or a claim has ended. */
+  leaseLost: 8,
 } as const;
 
 export class Failure extends Error {
@@ -76,6 +84,10 @@ export const HINTS: Readonly<Record<string, string>> = {
   MemberAlive:
     'Run "hearsay leave" on that machine. If you cannot, add --force; writes that only that node has are then lost.',
   RemoveSelf: 'Run "hearsay leave" instead.',
+  NoMajority: 'Run "hearsay agreement status" to see which voters are missing.',
+  OutcomeUnknown: 'Read the key or list the queue before you repeat the command.',
+  AgreementConflict: 'See: hearsay agreement recover --help',
+  AgreementFull: 'Delete agreed keys or jobs. See: hearsay agreement status',
   DirectoryNotWritable: 'Choose another directory with --dir, or change its permissions.',
 };
 
@@ -96,6 +108,11 @@ const EXIT_OF_CODE: Readonly<Record<string, number>> = {
   InvalidOption: EXIT.usage,
   Unreachable: EXIT.unreachable,
   AnswerInvalid: EXIT.unreachable,
+  ValueChanged: EXIT.lostComparison,
+  LockHeld: EXIT.lostComparison,
+  NoMajority: EXIT.noMajority,
+  OutcomeUnknown: EXIT.outcomeUnknown,
+  LeaseLost: EXIT.leaseLost,
 };
 
 /** TLS errors that mean that Node does not trust the certificate's issuer. */

@@ -12,7 +12,9 @@ import { report } from './report.ts';
 const { version } = createRequire(import.meta.url)('hearsay/package.json') as { version: string };
 
 /** With `--json`, errors are also printed as JSON, on standard error. */
-const isJson = process.argv.includes('--json');
+const isJson = process.argv
+  .slice(0, process.argv.includes('--') ? process.argv.indexOf('--') : undefined)
+  .includes('--json');
 
 let running: Command | undefined;
 const program = createProgram(version, isJson).hook('preAction', (_, command) => {

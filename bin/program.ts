@@ -4,6 +4,7 @@
  */
 import { Command } from 'commander';
 import { harmless } from './controls.ts';
+import { defineAgreement } from './definitions/agreement.ts';
 import { defineApp } from './definitions/app.ts';
 import { defineCare } from './definitions/maintenance.ts';
 import { defineCluster } from './definitions/cluster.ts';
@@ -21,7 +22,11 @@ Exit codes:
   1  not found, rejected by the node, or failed
   2  invalid command line
   3  no node responds at the URL
-  4  diff could not compare the nodes`;
+  4  diff could not compare the nodes
+  5  a comparison was lost, or a lock is held
+  6  no majority of the voters; the request was not executed
+  7  the request may or may not have been executed
+  8  a lock or a claim was lost`;
 
 /** With `isJson`, errors are printed as JSON. */
 export function createProgram(version: string, isJson = false): Command {
@@ -48,6 +53,8 @@ export function createProgram(version: string, isJson = false): Command {
   program.commandsGroup('Reading and writing:');
   defineData(program);
   defineShell(program, (isLineJson) => createProgram(version, isLineJson));
+  program.commandsGroup('Compare-and-set, locks and queues:');
+  defineAgreement(program);
   program.commandsGroup('Monitoring:');
   defineLook(program);
   program.commandsGroup('Debugging:');

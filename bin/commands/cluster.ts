@@ -185,7 +185,7 @@ export async function removeMember(given: string, { json, force, ...options }: R
 const PREFIX_MIN = 4;
 
 /** Finds a member by id, id prefix or name. Throws unless exactly one matches. */
-function memberOf(items: readonly Member[], given: string): Member {
+export function memberOf(items: readonly Member[], given: string): Member {
   const isMeant = ({ node, name }: Member): boolean =>
     name === given || node === given || (given.length >= PREFIX_MIN && node.startsWith(given));
   const meant = items.filter((item) => item.status !== 'removed' && isMeant(item));

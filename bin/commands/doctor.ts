@@ -60,6 +60,7 @@ export async function doctor({ json, dir, lan, ...options }: DoctorOptions, vers
     ['node', async () => (status === null ? [await checkAbsence(refusal, options.url)] : diagnosed('node'))],
     ['clocks', () => diagnosed('clocks')],
     ['members', () => checkMembers(status, diagnosed('members'))],
+    ['agreement', () => diagnosed('agreement')],
     ['multicast', () => (isLanWanted ? checkMulticast() : [noLan])],
     ['LAN', () => (hasDiscovery ? diagnosed('LAN') : isLanWanted ? checkLan() : [noLan])],
   ];

@@ -6,6 +6,7 @@ import { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { backupSince, compact, type Lost, restore } from '../../src/index.ts';
 import type { VerifyFinding, VerifyProgress, VerifyReport } from '../../src/client/index.ts';
+import { tableText } from '../agreement-text.ts';
 import { asciiJson, harmlessJson, jsonText } from '../controls.ts';
 import { EXIT, Failure } from '../failure.ts';
 import { bytesText, sentence } from '../format.ts';
@@ -131,6 +132,10 @@ export async function backup(file: string, { json, since, ...options }: BackupOp
   progress.end();
   if (json) return await printJson({ file, bytes, since: since ?? null });
   note(`${file}: ${bytesText(bytes)}${since === undefined ? '' : `, changes since ${since}`}`);
+  // An older node has no such route.
+  const agreement = await source.client.agreement.status().catch(() => undefined);
+  if (agreement === undefined || agreement.state === 'off') return;
+  note(`It has this node's view of agreement (${tableText(agreement)}), but no voting state.`);
 }
 
 async function* counting(chunks: AsyncIterable<Uint8Array>, add: (bytes: number) => void): AsyncGenerator<Uint8Array> {
@@ -201,6 +206,10 @@ export async function restoreFiles(files: readonly string[], { dir, keepId, json
   const { start } = ownCommand();
   note(
     `Start it with: ${start} --dir ${dir} --join URL\nAdd --key-file FILE if the cluster has a key. The node catches up with another member before it sends anything. If all other members are permanently gone, add --alone.`,
+  );
+  if (restored.hasAgreementView !== true) return;
+  note(
+    'It has a view of agreed keys, leases and queues, but no vote. To make it a voter: hearsay agreement voters\nIf most voters are permanently gone: hearsay agreement recover',
   );
 }
 

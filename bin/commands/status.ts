@@ -6,6 +6,7 @@
 import { stripVTControlCharacters } from 'node:util';
 import type { Link, Member, Status, Target, Usage } from '../../src/client/index.ts';
 import * as diagnosis from '../../src/http/diagnosis.ts';
+import { agreementFacts, agreementProblemsOf } from '../agreement-text.ts';
 import { bytesText, equalText, lagText, membershipText, namesOf, secondsText, trafficText } from '../format.ts';
 import { isTerminal, oneLine, paint, print, printJson, table } from '../output.ts';
 import { sourceOf, type NodeOptions } from '../source.ts';
@@ -30,7 +31,7 @@ type StatusWithUsage = Status & { readonly usage?: Usage };
 /** `rows` is the screen height, including one row for the shell's prompt. 0 means unlimited. */
 export function statusLines(status: StatusWithUsage, rows = 0, columns = 80): string[] {
   const { links, members, peers } = status;
-  const problems = [...problemsOf(status), ...clockTroubleOf(status)];
+  const problems = [...problemsOf(status), ...clockTroubleOf(status), ...agreementProblemsOf(status)];
   const top = [...problems.map((text) => paint(`! ${text}`, 'red')), ...facts(factsOf(status))];
   const others = othersOf(members);
   const known = new Set(others.map(({ node }) => node));
@@ -92,6 +93,7 @@ function factsOf(status: StatusWithUsage): (readonly [string, string])[] {
     ...(status.state === 'read-only'
       ? []
       : [['peers', summary(links)] as const, ['network', networkText(status)] as const]),
+    ...agreementFacts(status),
     ...(status.blockedBy.length === 0
       ? []
       : [['deletes', `tombstones are kept until they reach ${blockers(status)}`] as const]),

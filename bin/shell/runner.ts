@@ -20,8 +20,8 @@ export interface Outcome {
   readonly signal?: NodeJS.Signals;
 }
 
-/** Commands that run a node, or that have nothing to do with the shell's node. */
-const OUTSIDE = new Set(['start', 'demo', 'simulate', 'shell', 'completion', 'new', 'restore', 'compact']);
+/** Commands that run a node or another program, or that have nothing to do with the shell's node. */
+const OUTSIDE = new Set(['start', 'demo', 'simulate', 'shell', 'completion', 'new', 'restore', 'compact', 'lock']);
 
 const HELP = `
 In the shell, leave out "hearsay". Quotes and backslashes work as in a POSIX

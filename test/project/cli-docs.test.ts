@@ -63,6 +63,8 @@ describe('its examples', () => {
   const key = generateKey().text();
   const env = { HEARSAY_KEY: key };
   let scratch: string;
+  /** Replaces the token in the examples that follow a claim. */
+  let claimToken = '';
   let nodes: Record<'ann' | 'bob' | 'cem', StartedNode>;
 
   beforeAll(async () => {
@@ -91,6 +93,7 @@ describe('its examples', () => {
       // An example that tells of an error shows it.
       const isError = output.some((line) => line.startsWith('{"error"'));
       expect(code, err).toBe(isError ? 1 : 0);
+      if (command.startsWith('hearsay queue claim')) claimToken = String((JSON.parse(out) as { token: number }).token);
       const lines = (isError ? err : out).split('\n');
       for (const [i, told] of output.entries()) {
         if (told.startsWith('{')) compare(told, lines[i] ?? '');
@@ -104,6 +107,7 @@ describe('its examples', () => {
     const args = wordsOf(
       command.replaceAll('http://127.0.0.1:7718', nodes.bob.url).replaceAll('http://127.0.0.1:7717', nodes.ann.url),
     ).slice(1);
+    if (/^hearsay queue (extend|n?ack)/.test(command)) args[4] = claimToken;
     if (name === 'members remove') await nodes.cem.stop('SIGKILL');
     if (name === 'demo') {
       const demo = new Running(args);

@@ -1,0 +1,35 @@
+/** The lines about agreement in `hearsay status` and `hearsay agreement status`. There are none while it is off. */
+import type { AgreementReport, Status } from '../src/client/index.ts';
+import { checkAgreement, TABLE_BYTES_MAX } from '../src/http/diagnosis.ts';
+import { bytesText, namesOf } from './format.ts';
+import { oneLine } from './output.ts';
+
+export const agreementProblemsOf = (status: Status): string[] =>
+  checkAgreement(status, oneLine).flatMap(({ text, todo }) => (todo === null ? [] : [`${text} ${todo}`]));
+
+const counted = (count: number, what: string): string =>
+  `${count.toLocaleString('en-US')} ${what}${count === 1 ? '' : 's'}`;
+
+/** Returns labels and their texts. */
+export function agreementFacts({ agreement, members, state: nodeState }: Status): (readonly [string, string])[] {
+  if (agreement === undefined) return [];
+  const { state, leader, voters, trustDisks, revision, bytes } = agreement;
+  const names = namesOf(members);
+  const nameOf = (node: string): string => oneLine(names.get(node) ?? node.slice(0, 8));
+  // A directory has no leader and no connections.
+  const isSaved = nodeState === 'read-only';
+  const leading = isSaved ? 'on' : `${state}, ${leader === null ? 'no leader' : `led by ${nameOf(leader)}`}`;
+  const listed = voters.map((voter) => nameOf(voter.node) + (isSaved ? '' : ` (${voter.state})`));
+  const size = `${bytesText(bytes)} of ${bytesText(TABLE_BYTES_MAX)}`;
+  return [
+    ['agreement', `${leading}; revision ${revision}${trustDisks ? '; disks are trusted' : ''}`],
+    ['voters', listed.join(', ')],
+    ['table', `${tableText(agreement)}; ${size}`],
+  ];
+}
+
+export function tableText({ keyCount, leaseCount, queueCount, jobCounts }: AgreementReport): string {
+  const jobs = Object.entries(jobCounts).flatMap(([each, count]) => (count === 0 ? [] : [`${count} ${each}`]));
+  const queues = counted(queueCount, 'queue') + (jobs.length === 0 ? '' : ` (${jobs.join(', ')})`);
+  return `${counted(keyCount, 'key')}, ${counted(leaseCount, 'held lease')}, ${queues}`;
+}

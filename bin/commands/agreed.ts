@@ -1,0 +1,69 @@
+/** `hearsay agreed`: reads and writes agreed keys. */
+import { keySegment, toJson } from '../../src/client/index.ts';
+import { parseValue } from '../arguments.ts';
+import { connect } from '../client.ts';
+import { EXIT, Failure } from '../failure.ts';
+import { type Json, note, oneLine, paint, print, printJson, valueCell, valueText } from '../output.ts';
+import type { NodeOptions } from '../source.ts';
+import { change, printListing, type VotedOptions } from '../voted.ts';
+
+export interface AgreedOptions extends VotedOptions {
+  readonly local?: boolean;
+  readonly ifVersion?: number;
+  readonly create?: boolean;
+  readonly string?: boolean;
+  readonly count?: number;
+}
+
+interface Row {
+  readonly name: string;
+  readonly version: number;
+  /** Absent if it cannot be decoded. */
+  readonly value?: Json;
+}
+
+const pathOf = (name: string): string => `/v1/agreed/${keySegment(name)}`;
+
+export async function get(name: string, { json, local, timeout, ...options }: AgreedOptions): Promise<void> {
+  const query = { local, timeoutMs: timeout };
+  const { json: row } = await connect(options).request<Row>('GET', pathOf(name), { query, waitMs: timeout });
+  if (json) return printJson(row);
+  if (row.value === undefined) throw new Failure(EXIT.failed, 'RecordDamaged', 'The value cannot be decoded.');
+  await print(valueText(row.value));
+  if (local) note("This is the node's view, which may be stale.");
+}
+
+export async function set(name: string, text: string, options: AgreedOptions): Promise<void> {
+  const body = { value: parseValue(text, options.string === true), version: options.create ? 0 : options.ifVersion };
+  const answer = await change<Row>(options, 'PUT', pathOf(name), { body });
+  await (options.json ? printJson(answer) : print(String(answer.version)));
+}
+
+export async function remove(name: string, options: AgreedOptions): Promise<void> {
+  const answer = await change(options, 'DELETE', pathOf(name), { query: { version: options.ifVersion } });
+  if (options.json) await printJson(answer);
+}
+
+export async function list(prefix: string, options: NodeOptions): Promise<void> {
+  const count = await printListing<Row>(options, {
+    path: '/v1/agreed',
+    query: { prefix },
+    head: ['NAME', 'VERSION', 'VALUE'],
+    rowOf: ({ name, version, value }) => [oneLine(name), String(version), valueCell(value)],
+  });
+  if (count === 0 && !options.json) note('No agreed keys.');
+}
+
+export async function watch(name: string, { json, count = Infinity, ...options }: AgreedOptions): Promise<void> {
+  const stopping = new AbortController();
+  process.once('SIGINT', () => stopping.abort());
+  process.once('SIGTERM', () => stopping.abort());
+  let left = count;
+  for await (const item of connect(options).agreed(name).watch({ signal: stopping.signal })) {
+    const { version } = item;
+    const value = item.value === undefined ? undefined : toJson(item.value);
+    if (json) await printJson({ name, version, value });
+    else await print(`${version}\t${value === undefined ? paint('(absent)', 'dim') : valueCell(value)}`);
+    if (--left === 0) return;
+  }
+}
