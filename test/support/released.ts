@@ -31,6 +31,9 @@ function ask(...args: string[]): string | undefined {
   }
 }
 
+export const hasCommit = (commit: string): boolean =>
+  ask('rev-parse', '--show-cdup') === '' && ask('cat-file', '-e', `${commit}^{commit}`) !== undefined;
+
 /** The last release, by its tag or by the list of test/fixtures; text: why there is none to be built here. */
 export function lastRelease(): Released | string {
   // Also where this is a directory inside of another repository.
@@ -40,7 +43,7 @@ export function lastRelease(): Released | string {
   if (tag !== undefined) return built({ version: tag.slice(1), commit: git('rev-parse', `${tag}^{commit}`) });
   const releases = JSON.parse(readFileSync(`${FIXTURES}/releases.json`, 'utf8')) as Record<string, string>;
   const [version, commit] = Object.entries(releases).at(-1) as [string, string];
-  if (ask('cat-file', '-e', `${commit}^{commit}`) === undefined)
+  if (!hasCommit(commit))
     return `the commit of version ${version} is not in this clone (git fetch --unshallow brings it)`;
   return built({ version, commit });
 }
@@ -58,7 +61,7 @@ function built(release: Released): Released | string {
 }
 
 /** Compiles it in `dir`, which is empty. Its types were checked then, with the packages of then. Takes some seconds. */
-export function buildRelease({ commit }: Released, dir: string): void {
+export function buildRelease({ commit }: Pick<Released, 'commit'>, dir: string): void {
   const archive = execFileSync('git', ['-C', ROOT, 'archive', '--format=tar', commit], {
     maxBuffer: 256 * 1024 * 1024,
   });

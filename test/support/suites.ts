@@ -31,6 +31,7 @@ export const LONG: readonly string[] = files(`
   e2e/browser/console-shell
   e2e/browser/console-why
   e2e/browser/agreement
+  e2e/processes/agreement
 `);
 
 /**
