@@ -58,6 +58,37 @@ describe('timers', () => {
   });
 });
 
+describe('stored format', () => {
+  // A sole voter wrote these. Add to them when the format grows, and never change them.
+  const STORED = [
+    'ABhhMDAwODdmYmY3NDc5Y2I4NmRmZTc0N2QCAQEYMjM2NzNmMjc3ZDExNjVjNDQ5MzAwYTZkARg0YjM0YTg4YmMyMzFiODc0YzVm' +
+      'ZTNkYzEAAAIBAWEYYTAwMDg3ZmJmNzQ3OWNiODZkZmU3NDdkGDIzNjczZjI3N2QxMTY1YzQ0OTMwMGE2ZAEBAWEYYTAwMDg3ZmJm' +
+      'NzQ3OWNiODZkZmU3NDdkGDIzNjczZjI3N2QxMTY1YzQ0OTMwMGE2ZAAAAQQBAAAAAQEBGDIzNjczZjI3N2QxMTY1YzQ0OTMwMGE2' +
+      'ZA==',
+    'AgEBGDIzNjczZjI3N2QxMTY1YzQ0OTMwMGE2ZAIYNGIzNGE4OGJjMjMxYjg3NGM1ZmUzZGMxAAABAQFhGGEwMDA4N2ZiZjc0Nzlj' +
+      'Yjg2ZGZlNzQ3ZBgyMzY3M2YyNzdkMTE2NWM0NDkzMDBhNmQAAAEEAgAAAA==',
+    'AgEBGDIzNjczZjI3N2QxMTY1YzQ0OTMwMGE2ZAQYNGIzNGE4OGJjMjMxYjg3NGM1ZmUzZGMxAAABAQFhGGEwMDA4N2ZiZjc0Nzlj' +
+      'Yjg2ZGZlNzQ3ZBgyMzY3M2YyNzdkMTE2NWM0NDkzMDBhNmQAAAEdBAABAQABeAQBBwEAAAAAAAAAAAAAAAAAAAACBAA=',
+  ];
+  const VIEW_HEAD =
+    'AQEYMjM2NzNmMjc3ZDExNjVjNDQ5MzAwYTZkBBg0YjM0YTg4YmMyMzFiODc0YzVmZTNkYzEAAAEBAWEYYTAwMDg3ZmJmNzQ3OWNi' +
+    'ODZkZmU3NDdkGDIzNjczZjI3N2QxMTY1YzQ0OTMwMGE2ZAAAARg0YjM0YTg4YmMyMzFiODc0YzVmZTNkYzEAAA==';
+  const bytesOf = (text: string): Uint8Array => new Uint8Array(Buffer.from(text, 'base64'));
+
+  it('opens the voting state and the view of the first release', () => {
+    const cluster = new Cluster('', 2);
+    const voter = cluster.start('a', {
+      stored: STORED.map(bytesOf),
+      view: { head: bytesOf(VIEW_HEAD), rows: new Map() },
+    });
+    expect(voter.machine.status()).toMatchObject({ revision: 4, voters: [{ node: 'a', state: 'restarted' }] });
+    cluster.pass(1000);
+    expect(cluster.ask(voter, { type: 'read', kind: 'key', name: 'x' })).toMatchObject({
+      row: { value: Uint8Array.of(7) },
+    });
+  });
+});
+
 describe('invalid input', () => {
   it('closes the link or is processed, and never throws', () => {
     const random = new Random(3);
