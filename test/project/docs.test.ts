@@ -112,6 +112,7 @@ describe('commands in the documents', () => {
   const lines = snippets('sh').flatMap(({ text }) => text.split('\n').filter((line) => line !== ''));
   let nodes: StartedNode[] = [];
   beforeAll(async () => {
+    writeFileSync(join(app, 'people.csv'), 'email,name\nann@example.com,Ann\n');
     const first = await startNode(['--dir', join(app, 'first')]);
     nodes = [first, await startNode(['--dir', join(app, 'second'), '--join', first.url])];
   });
@@ -157,8 +158,8 @@ describe('commands in the documents', () => {
     expect(lines.filter((line) => !/^(npm|npx hearsay|curl) /.test(line))).toEqual([]);
   });
 
-  // A shell of POSIX, and the curl that most systems have.
-  test.skipIf(process.platform === 'win32').each(lines.filter((line) => /^(npx hearsay|curl) /.test(line)))(
+  // A shell of POSIX, and the curl that most systems have. The demo runs until it is stopped (e2e/cli/demo.test.ts).
+  test.skipIf(process.platform === 'win32').each(lines.filter((line) => /^(npx hearsay (?!demo)|curl )/.test(line)))(
     '%s',
     async (line) => {
       const [first, second] = nodes;
