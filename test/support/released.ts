@@ -48,13 +48,15 @@ export function lastRelease(): Released | string {
   return built({ version, commit });
 }
 
-/** That it would find the packages that it was made with. */
+const minorOf = (version = ''): string => version.replace(/\.\d+$/, '');
+
+/** Checks that the packages that the release was made with are installed, apart from their patch versions. */
 function built(release: Released): Released | string {
   const theirs = JSON.parse(git('show', `${release.commit}:package.json`)) as Manifest;
   for (const [name, version] of Object.entries(theirs.dependencies)) {
     const manifest = join(ROOT, 'node_modules', name, 'package.json');
     const installed = existsSync(manifest) ? (JSON.parse(readFileSync(manifest, 'utf8')) as { version: string }) : null;
-    if (installed?.version !== version)
+    if (minorOf(installed?.version) !== minorOf(version))
       return `version ${release.version} was made with ${name} ${version}, and ${installed?.version ?? 'none'} is installed`;
   }
   return release;
