@@ -1,6 +1,6 @@
 /**
  * The rules of agreement (`agreed-…` in docs/internals/RULES.md), each left out of the source. The simulation has to
- * notice within `RUNS_MAX` seeds of the named profile. Most seeds notice, so a change of timing does not lose a mutant.
+ * notice within `RUNS_MAX` seeds of the named profile. Many seeds notice, so a change of timing does not lose a mutant.
  */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';

@@ -56,6 +56,7 @@ export const SHARING: readonly string[] = files(`
   store/read-only store/scan store/user-tokens store/watch-index sync/clock-bases sync/gaps sync/gone sync/grants
   sync/idle-leaves sync/large-counters sync/old-stores sync/parking sync/parts sync/prompt-rounds sync/relays
   sync/shared-delivery sync/traces sync/weight testing/convergence testing/rules testing/simulator
+  testing/linearizability testing/test-agreement
   transport/admissions transport/noise transport/stream transport/tls
 `);
 

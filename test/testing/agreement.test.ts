@@ -3,7 +3,13 @@ import { readFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
 import { FAULTS } from '../../src/testing/agreement/faults.ts';
 import { AGREEMENT_PROFILES, formatAgreementReport, simulateAgreement } from '../../src/testing/agreement/simulate.ts';
-import { AGREEMENT_MUTANTS, loadMutant, patchedSources, RUNS_MAX } from '../support/agreement-mutants.ts';
+import {
+  AGREEMENT_MUTANTS,
+  type AgreementMutant,
+  loadMutant,
+  patchedSources,
+  RUNS_MAX,
+} from '../support/agreement-mutants.ts';
 import { isThorough, runs, SEED, sample } from '../support/effort.ts';
 
 const timeout = 600_000;
@@ -18,8 +24,11 @@ async function passing(profile: string, count: number, seed = SEED * 1_000): Pro
   return report.counts;
 }
 
-test('every invariant holds under mixed faults', { timeout }, async () => {
-  const counts = await passing('mixed', isThorough ? runs(10) : runs(3));
+test('every invariant holds under random faults', { timeout }, async () => {
+  const counts = new Map([
+    ...(await passing('storm', runs(isThorough ? 10 : 4))),
+    ...(await passing('mixed', runs(isThorough ? 8 : 2))),
+  ]);
   const reached = ['histories checked', 'key calls: done'];
   if (isThorough) {
     reached.push(...FAULTS.map((fault) => `fault: ${fault}`), 'competing foundings', 'unsynced writes lost');
@@ -29,9 +38,13 @@ test('every invariant holds under mixed faults', { timeout }, async () => {
   expect(reached.filter((name) => !counts.has(name))).toEqual([]);
 });
 
-test.each(AGREEMENT_PROFILES.filter((profile) => profile !== 'mixed'))('scenario %s', { timeout }, async (profile) => {
-  await passing(profile, runs(0.5));
-});
+test.each(AGREEMENT_PROFILES.filter((profile) => !/mixed|storm/.test(profile)))(
+  'scenario %s',
+  { timeout },
+  async (profile) => {
+    await passing(profile, runs(0.25));
+  },
+);
 
 test('a seed gives the same run each time', async () => {
   const { counts } = await simulateAgreement({ seed: SEED, runs: 1, profile: 'retries' });
@@ -63,4 +76,12 @@ describe('a rule that is left out is noticed', () => {
       await passing(mutant.profile, 1, failure?.seed);
     },
   );
+
+  test('the linearizability check alone notices a write that is executed twice', { timeout }, async () => {
+    const { patches } = AGREEMENT_MUTANTS.find(({ rule }) => rule === 'floor') as AgreementMutant;
+    const withoutLedger = ['testing/agreement/ledger', 'hasIslands = false', 'hasIslands = true'] as const;
+    const mutated = await loadMutant({ rule: 'floor', profile: 'retries', patches: [...patches, withoutLedger] });
+    const { failures } = await mutated.simulateAgreement({ seed: 1, runs: RUNS_MAX, profile: 'retries' });
+    expect(failures.map(({ code }) => code)).toEqual(['NotLinearizable']);
+  });
 });

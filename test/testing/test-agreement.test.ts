@@ -70,6 +70,29 @@ test('finds a worker that is not idempotent, and sees every job done in the end'
   await testAgreement({ ...mail(true), seed: error.facts.seed, runs: 1 });
 });
 
+test('a watch follows a key through faults', async () => {
+  await testAgreement({
+    setup: () => ({ written: 0, seen: 0 }),
+    processes: {
+      async writer({ agreed, sleep }, state) {
+        while (state.written < 5) {
+          await sleep(1_000);
+          await agreed<number>('n').set(state.written + 1);
+          state.written++;
+        }
+      },
+      async reader({ agreed }, state) {
+        for await (const { value = 0 } of agreed<number>('n').watch()) state.seen = value;
+      },
+    },
+    eventually: (_, { seen }) => seen === 5,
+    instances: 1,
+    durationMs: 6_000,
+    runs: 1,
+    seed: 1,
+  });
+});
+
 test("reports a process's own error as the cause, and a failed last check", async () => {
   const thrown = new TypeError('a bug');
   const base = { setup: () => null, durationMs: 1_000, runs: 1, seed: 1 };

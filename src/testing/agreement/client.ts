@@ -60,6 +60,10 @@ export class Client implements Gateway, Environment {
     return new Promise((resolve) => this.after(ms, resolve));
   }
 
+  warn(text: string, error: unknown): void {
+    this.#world.timeline.note(`${this.name}: ${text} ${String(error)}`);
+  }
+
   random(): number {
     return this.#random.next();
   }

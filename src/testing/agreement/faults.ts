@@ -50,6 +50,7 @@ export class Faults {
   /** A wall clock that jumps back hides a sleep, so a client has only one of the two. */
   readonly #sleepers = new Map<Client, boolean>();
   #hasFewVoters = false;
+  #hasLostVotes = false;
   #hasRecovered = false;
   #isCalm = false;
 
@@ -90,27 +91,31 @@ export class Faults {
     await world.mustServe(3_000, 'after `init` was repeated without a fault');
   }
 
-  /** Inflicts faults for `durationMs`. */
-  async inflictFor(durationMs: number): Promise<void> {
-    const { timeline, members } = this.#world;
-    const gapMs = this.#random.pick([200, 600, 1_500]);
+  /** Inflicts faults for `durationMs`, about `gapMs` apart. */
+  async inflictFor(durationMs: number, gapMs = this.#random.pick([200, 600, 1_500])): Promise<void> {
+    const { timeline, members, network } = this.#world;
+    const leaderCount = (): number | undefined => timeline.counts.get('new leaders seen');
     for (const endMs = timeline.nowMs + durationMs; timeline.nowMs < endMs; ) {
       const copied = members.find(({ node }) => node === this.#copied);
       if (copied !== undefined) this.#copies.push(copied.disk);
-      // Faults come in bursts, so that the second one meets the cluster while it handles the first.
-      await timeline.sleep(this.#random.int(this.#random.chance(0.3) ? 30 : 2 * gapMs));
+      // Some faults meet the cluster while it handles the last one, or while a new leader takes its first steps.
+      const [moment, before] = [this.#random.weighted({ any: 2, soon: 1, election: 1 }), leaderCount()];
+      if (moment === 'election') await this.#world.until(() => leaderCount() !== before, 2 * gapMs, 3);
+      await timeline.sleep(this.#random.next() * (moment === 'any' ? 2 * gapMs : 8 * (network.delayMs + 1)));
       this.#inflict(this.#random.weighted(this.#weights));
     }
   }
 
-  /** Ends all faults, and checks that service resumes: by itself if every disk is intact, or else by a recovery. */
+  /** Ends all faults, and checks that service resumes: by itself if every voter id is left, or else by a recovery. */
   async end(): Promise<void> {
     const world = this.#world;
     this.#isCalm = true;
     for (const clone of world.members.slice(nodesOf(world.members).length)) world.removeMember(clone);
     world.calm();
-    if (this.#harmed.size === 0 && !this.#hasRecovered) return world.mustServe(15_000, 'after the last fault');
+    if (!this.#hasLostVotes && !this.#hasRecovered) return world.mustServe(15_000, 'after the last fault');
     for (let tries = 0; !(await world.serves(6_000)); tries++) {
+      if (world.members.some((member) => world.status(member)?.state === 'conflict'))
+        failure('TwoFoundings', 'Two foundings are in conflict, although they shared an intact member.');
       if (tries === 4) failure('NoService', 'Repeated recoveries among all members did not restore service.');
       await this.#recover(world.members);
     }
@@ -141,6 +146,7 @@ export class Faults {
     const replaceDisk = (victim: Member, disk: Disk): void => {
       report(victim.node);
       this.#harm(victim);
+      this.#hasLostVotes ||= disk.stored.length === 0;
       world.restart(victim, disk);
     };
     const copied = members.find(({ node }) => node === this.#copied);
@@ -193,6 +199,8 @@ export class Faults {
         if (copied === undefined || nodesOf(members).length < members.length) return;
         report(`${copied.node} for ${ms} ms`);
         this.#harm(copied);
+        // One of the two may discard its voting state.
+        this.#hasLostVotes = true;
         const clone = world.addMember(copied.node, random.pick(this.#copies));
         return later(() => world.removeMember(random.pick([clone, clone, copied])));
       }

@@ -177,6 +177,7 @@ export class Member {
       case 'view':
         return this.#viewed(machine, effect);
       case 'log':
+        if ('leader' in effect.fields) timeline.count('new leaders seen');
         if (effect.level !== 'debug') timeline.note(`${this.node}: ${effect.message} ${JSON.stringify(effect.fields)}`);
         return;
       case 'answer':

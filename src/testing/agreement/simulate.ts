@@ -26,9 +26,31 @@ async function mixed(world: World): Promise<void> {
   await workload.finish();
 }
 
-const PROFILES: Readonly<Record<string, (world: World) => Promise<void>>> = { mixed, ...SCENARIOS };
+/** Faults of members in quick succession. Each write has a key of its own, so that the loss of any one shows. */
+async function storm(world: World): Promise<void> {
+  const { random, members, timeline } = world;
+  if (random.chance(0.5)) world.limits = { tableBytes: 6_000, messageBytes: 300 };
+  for (let count = random.pick([3, 4, 5, 6]); count > 0; count--) world.addMember();
+  const faults = new Faults(
+    world,
+    FAULTS.filter((fault) => !/client|clock/.test(fault)),
+  );
+  await faults.found();
+  let isOver = false;
+  timeline.spawn(async () => {
+    for (let i = 0; !isOver; i++) {
+      void world.try(random.pick(members), { type: 'put', name: `k${i}`, version: 0, value: random.bytes(2) });
+      await world.sleep(random.int(400));
+    }
+  });
+  await faults.inflictFor(10_000, random.pick([150, 400]));
+  isOver = true;
+  await faults.end();
+}
 
-/** `mixed`, and the scenarios that each aim at one rule. */
+const PROFILES: Readonly<Record<string, (world: World) => Promise<void>>> = { mixed, storm, ...SCENARIOS };
+
+/** `mixed`, `storm`, and the scenarios that each aim at one rule. */
 export const AGREEMENT_PROFILES: readonly string[] = Object.keys(PROFILES);
 
 export interface AgreementSimulationOptions {
@@ -66,9 +88,11 @@ export interface AgreementSimulationReport {
 export const shortened = (text: string): string =>
   text.replaceAll(/([a-f])\1{15}/g, (_, letter: string) => letter.toUpperCase());
 
-/** Three of four seeds are `mixed`. */
-const profileOf = (seed: number): string =>
-  seed % 4 === 0 ? (AGREEMENT_PROFILES[Math.abs(seed / 4) % AGREEMENT_PROFILES.length] as string) : 'mixed';
+/** Half of the seeds are `storm`, and a quarter `mixed`. The rest go through all profiles. */
+function profileOf(seed: number): string {
+  if (seed % 4 === 0) return AGREEMENT_PROFILES[Math.abs(seed / 4) % AGREEMENT_PROFILES.length] as string;
+  return seed % 4 === 1 ? 'mixed' : 'storm';
+}
 
 export async function simulateAgreement(options: AgreementSimulationOptions): Promise<AgreementSimulationReport> {
   const { seed: first, budgetMs = Infinity, runs: runsMax = budgetMs === Infinity ? 200 : Infinity } = options;

@@ -2,14 +2,13 @@
  * For app authors: runs an app's locks, workers and agreed keys on a simulated cluster with faults.
  * docs/guides/AGREEMENT.md has an example. The voters and the handles are real. Time, the network and disks are simulated.
  */
-import { HearsayError } from '../../../crdts/error.ts';
+import { hasCode, HearsayError } from '../../../crdts/error.ts';
 import { type Coordinating, coordinate } from '../../coordination/coordination.ts';
 import { SimulationFailure } from '../failure.ts';
 import type { Random } from '../random.ts';
 import type { Client } from './client.ts';
 import { Faults, PASSING_FAULTS } from './faults.ts';
 import { formatTrace, shortened } from './simulate.ts';
-import { isCausedByFault } from './workload.ts';
 import { World } from './world.ts';
 
 /** One simulated process of an app. It must await only these functions: real timers and I/O never finish in time. */
@@ -31,8 +30,8 @@ export interface AgreementTestOptions<State> {
   /** Creates what the processes share in one run, such as a stand-in for a database. */
   readonly setup: () => State;
   /**
-   * The app's processes by name. One starts again after a crash, and after it has thrown an error that faults cause,
-   * such as `NoMajority` or `LeaseLost`. Any other error fails the test. Workers go on after the function has returned.
+   * The app's processes by name. One starts again after a crash, and after it has thrown `NoMajority`, `OutcomeUnknown`,
+   * `LeaseLost` or `Timeout`. Any other error fails the test. Workers go on after the function has returned.
    */
   readonly processes: Readonly<Record<string, (process: TestProcess, state: State) => unknown>>;
   /** Checked whenever a process has run. */
@@ -143,7 +142,7 @@ async function runOnce<State>(
       try {
         await main(process, state);
       } catch (error) {
-        if (!isCausedByFault(error)) throw error;
+        if (!hasCode(error, ['NoMajority', 'OutcomeUnknown', 'LeaseLost', 'Timeout'])) throw error;
         process.log(`ends with ${String(error)}`);
         crash();
       }

@@ -11,7 +11,7 @@ import { findViolation, type KeyCall, type KeyValue } from './linearizability.ts
 import type { World } from './world.ts';
 
 /** The errors that faults can cause. Only after `OutcomeUnknown` can a write have taken effect. */
-export const isCausedByFault = (error: unknown): boolean =>
+const isCausedByFault = (error: unknown): boolean =>
   hasCode(error, [
     'NoMajority',
     'OutcomeUnknown',
