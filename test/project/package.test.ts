@@ -12,7 +12,7 @@ import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync }
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, expectTypeOf, type TestContext, test } from 'vitest';
-import { isThorough } from '../support/effort.ts';
+import { isExhaustive } from '../support/effort.ts';
 import type { SyncServer } from '../../src/transport/ws.ts';
 import type { StoreStatus } from '../../src/store/store.ts';
 import { commit, copyTree, install, pack, type Packed, repository, run, tool } from '../support/package.ts';
@@ -49,8 +49,8 @@ const manifest = JSON.parse(readFileSync(join(repository, 'package.json'), 'utf8
 
 /** The ways to get it. */
 type Way = 'file' | 'repository';
-/** From the repository npm installs all that it takes to build it. */
-const WAYS: readonly Way[] = isThorough ? ['file', 'repository'] : ['file'];
+/** From the repository, npm installs all development dependencies, which takes over a minute. */
+const WAYS: readonly Way[] = isExhaustive ? ['file', 'repository'] : ['file'];
 
 /** Space for the package and the apps that install it: outside the repository, whose node_modules must stay unseen. */
 let scratch: string;
@@ -61,7 +61,8 @@ const unreachable: { [way in Way]?: string | undefined } = {};
 beforeAll(async () => {
   scratch = mkdtempSync(join(tmpdir(), 'hearsay-package-'));
   const [toPack, toClone] = [join(scratch, 'to-pack'), join(scratch, 'to-clone')];
-  for (const copy of [toPack, toClone]) copyTree(copy);
+  copyTree(toPack);
+  if (WAYS.includes('repository')) copyTree(toClone);
   packed = await pack(toPack);
   unreachable.file = await install(app('file'), packed.file, ['--ignore-scripts']);
   // Nothing would be built without scripts.
