@@ -13,6 +13,7 @@ import { constants, cpus, release, type } from 'node:os';
 import { parseArgs } from 'node:util';
 import { actors } from './actors.ts';
 import { age } from './age.ts';
+import { agreement } from './agreement.ts';
 import { apps } from './apps.ts';
 import { bundle } from './bundle.ts';
 import { catchup } from './catchup.ts';
@@ -61,6 +62,7 @@ const GROUPS: readonly Group[] = [
   turns,
   seal,
   quorum,
+  agreement,
   mesh,
   documents,
   redis,

@@ -5,6 +5,7 @@ import { setTimeout } from 'node:timers/promises';
 import { WebSocket } from 'ws';
 import { type Durability, open, type OpenOptions, type Pace, type Store } from '../src/index.ts';
 import type { Level } from '../src/quorum/levels.ts';
+import { checked, timeReplacing, VALUE } from './agreement-clients.ts';
 import { outstanding, randomKeys, randomValues, type Shape } from './data.ts';
 
 export const PEER = import.meta.url;
@@ -96,6 +97,14 @@ export async function writeOutstanding(w: Level, count: number, width: number, s
   await outstanding(count, width, (i) => store.register(keys[i] as string).set(values[i] as Uint8Array));
   return performance.now() - beginMs;
 }
+
+export const initAgreement = (): Promise<void> => theStore().agreement.init();
+
+export const agreementStatus = () => ({ ...theStore().agreement.status(), node: theStore().status().node });
+
+/** Times compare-and-set through the library. */
+export const replaceHere = (width: number, forMs: number) =>
+  timeReplacing(async (key, at) => checked(await theStore().agreed(key).compareAndSet(at, VALUE)), width, forMs);
 
 /** Reads one key of `r` members, again and again, one read after the other; returns how long each took, ms. */
 export async function refreshRepeatedly(key: string, r: Level, count: number): Promise<number[]> {
