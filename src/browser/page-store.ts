@@ -49,8 +49,6 @@ export class PageStore extends Handles<Write> implements Shown {
   /** A page does not accept connections. */
   readonly port = null;
   readonly address = null;
-  /** Only members operate the voters. */
-  declare readonly agreement: undefined;
   readonly #pageWatches = new Set<PageWatch>();
   /** Called when the store closes. */
   readonly #enders = new Set<() => void>();
@@ -192,6 +190,7 @@ export class PageStore extends Handles<Write> implements Shown {
   // ---------------------------------------------------------------- agreed keys, locks and queues
   // stand-ins.ts defines these, because a store that no tabs share needs them too.
 
+  declare readonly agreement: unknown;
   declare readonly agreed: unknown;
   declare readonly lock: unknown;
   declare readonly lease: unknown;

@@ -2,12 +2,17 @@
  * `agreed`, `lock`, `lease` and `queue` for a store in a page. Their code loads on first use, so invalid arguments
  * reject instead of throwing.
  */
+import { HearsayError } from '../../crdts/error.ts';
 import type { Coordinating, QueueWorker } from '../coordination/coordination.ts';
 import type { PageCall } from '../store/coordinating.ts';
 import { isComposing } from '../store/drafting.ts';
 import type { ObserverSlot } from '../store/observer.ts';
 
-export function standIns(slot: ObserverSlot): Record<keyof Coordinating, unknown> {
+function refuse(): never {
+  throw new HearsayError('NotPermitted', 'A leaf cannot manage agreement. Use a member.');
+}
+
+export function standIns(slot: ObserverSlot): Record<keyof Coordinating | 'agreement', unknown> {
   /** The promise also stands in for a worker and for a watch. */
   const call = (...values: PageCall): unknown => {
     const wasComposing = isComposing;
@@ -32,7 +37,9 @@ export function standIns(slot: ObserverSlot): Record<keyof Coordinating, unknown
               : (...values: unknown[]) => call(kind, given, method, values),
         },
       );
+  const reject = async (): Promise<never> => refuse();
   return {
+    agreement: { init: reject, recover: reject, setVoters: reject, status: refuse },
     agreed: handleOf('agreed'),
     lease: handleOf('lease'),
     queue: handleOf('queue'),

@@ -41,6 +41,7 @@ test('keys, watches, locks and workers work in the leader tab, a follower, and a
   const { member, newTab } = await setUp();
   const tabs = [await newTab(), await newTab(), await newTab({ storage: 'memory' })];
   for (const [i, tab] of tabs.entries()) {
+    expect(await tab.agreement.init().catch(codeOf)).toBe('NotPermitted');
     expect(await tab.agreed('name').create(i, PATIENT)).toBe(i === 0);
     for await (const { value } of tab.agreed('name').watch()) if (value === 0) break;
     expect(await tab.lock('l', ({ isHeld }) => isHeld())).toBe(true);
