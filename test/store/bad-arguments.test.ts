@@ -72,7 +72,8 @@ async function tryAll(store: Store, others: readonly Store[]): Promise<void> {
         const subject = call.subject as unknown as Record<string, (...given: unknown[]) => unknown>;
         const result = subject[call.method]?.(...given);
         void Promise.resolve(result).catch(() => {});
-        (result as { return?: () => unknown } | undefined)?.return?.();
+        // A page's stand-in for an agreed key, lease or queue has every method, and rejects if its name is invalid.
+        void Promise.resolve((result as { return?: () => unknown } | undefined)?.return?.()).catch(() => {});
         // Any list of strings is a valid argument here, and a leaf refuses writes outside of what it holds.
         if (call.name === 'store.hold') await Promise.resolve(result).then(() => store.hold(['']));
       } catch {}
