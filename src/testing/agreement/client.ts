@@ -7,17 +7,18 @@ import type { Environment, Gateway } from '../../coordination/gateway.ts';
 import type { AgreementRequest, Answer, Outcome, RowKind, RowRange, ViewedRows } from '../../protocol/agreement.ts';
 import type { Now } from '../../protocol/terms.ts';
 import type { Random } from '../random.ts';
-import type { Member } from './member.ts';
+import type { Member, Platform } from './member.ts';
 import { Computer } from './timeline.ts';
-import type { World } from './world.ts';
+
+interface World extends Platform {
+  readonly members: readonly Member[];
+}
 
 export class Client implements Gateway, Environment {
   readonly name: string;
   readonly computer: Computer;
   /** The share of tries during which the connection breaks. Such a request may still arrive, seconds later. */
   lossShare = 0;
-  /** The member that it always uses, or null if it changes members after a failure. */
-  pinned: Member | null = null;
   /** The last outcome that it received. */
   outcome: Outcome = { isDone: false, revision: 0, row: null };
   /** Called when the client's code is about to continue. */
@@ -152,7 +153,7 @@ export class Client implements Gateway, Environment {
     const { members } = this.#world;
     if (this.#current?.machine === null || !members.includes(this.#current as Member))
       this.#current = this.#random.pick(members);
-    return this.pinned ?? (this.#current as Member);
+    return this.#current as Member;
   }
 
   #offlineMs(): number {

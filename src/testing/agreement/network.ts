@@ -1,8 +1,16 @@
 /** The links between simulated members. Like TCP, a link delivers in order, stalls or closes. Members redial by themselves. */
-import type { LinkId } from '../../protocol/terms.ts';
+import type { AgreementMachine } from '../../agreement/contract.ts';
+import type { LinkId, Now } from '../../protocol/terms.ts';
 import type { Random } from '../random.ts';
-import type { Member } from './member.ts';
-import type { Timeline } from './timeline.ts';
+import type { Computer, Timeline } from './timeline.ts';
+
+/** What the network needs of a simulated member. */
+interface Member {
+  readonly node: string;
+  readonly computer: Computer;
+  readonly machine: AgreementMachine | null;
+  drive(call: (machine: AgreementMachine, now: Now) => void): void;
+}
 
 interface End {
   readonly link: LinkId;
