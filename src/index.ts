@@ -75,6 +75,14 @@ export type {
   QueueWorker,
   WorkOptions,
 } from './coordination/coordination.ts';
+export type {
+  AgreementOperator,
+  AgreementReport,
+  HeldLease,
+  InitOptions,
+  QueueDepth,
+  RecoverOptions,
+} from './coordination/operator.ts';
 export type { DetectorOptions } from './cluster/detector.ts';
 export type { MemberEntry, MemberStatus } from './cluster/membership.ts';
 export type { ListedToken, TokenEntry } from './cluster/tokens.ts';

@@ -1,5 +1,6 @@
 /** Agreement on real stores and connections in one process: its files, its lane, its operator's calls and its view. */
 import { createWriteStream, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { open as openFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { pipeline } from 'node:stream/promises';
 import { describe, expect, test, vi } from 'vitest';
@@ -173,6 +174,23 @@ describe('members that agree', () => {
 });
 
 describe('the vote', () => {
+  test('is fsynced before a request is answered, even with relaxed durability', async () => {
+    const store = await alone({ durability: 'relaxed' });
+    await store.agreed('x').set(0);
+    await using file = await openFile(join(dirOf(store), VOTING_FILE));
+    let finish: (() => void) | undefined;
+    const datasync = vi.spyOn(Object.getPrototypeOf(file) as typeof file, 'datasync');
+    later(() => datasync.mockRestore());
+    datasync.mockImplementationOnce(() => new Promise((resolve) => (finish = resolve)));
+    const answered = vi.fn();
+    const set = store.agreed('x').set(1, PATIENT).then(answered);
+    await eventually(() => expect(finish).toBeDefined());
+    await store.register('ordinary').set(1);
+    expect(answered).not.toHaveBeenCalled();
+    finish?.();
+    await set;
+  });
+
   test('survives a restart and compaction', async () => {
     const store = await alone({ durability: 'relaxed' });
     const version = await store.agreed('x').set('kept');
