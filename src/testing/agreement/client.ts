@@ -3,6 +3,7 @@
  * its own, and an unreliable connection to one member at a time.
  */
 import { HearsayError } from '../../../crdts/error.ts';
+import type { Coordinating } from '../../coordination/coordination.ts';
 import type { Environment, Gateway } from '../../coordination/gateway.ts';
 import type { AgreementRequest, Answer, Outcome, RowKind, RowRange, ViewedRows } from '../../protocol/agreement.ts';
 import type { Now } from '../../protocol/terms.ts';
@@ -12,6 +13,14 @@ import { Computer } from './timeline.ts';
 
 interface World extends Platform {
   readonly members: readonly Member[];
+}
+
+/** The methods of a store for agreement, as functions that need no `this`. */
+export interface Handles {
+  readonly agreed: Coordinating['agreed'];
+  readonly lock: Coordinating['lock'];
+  readonly lease: Coordinating['lease'];
+  readonly queue: Coordinating['queue'];
 }
 
 export class Client implements Gateway, Environment {

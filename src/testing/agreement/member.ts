@@ -77,8 +77,8 @@ export class Member {
   /** Ends the process. A power cut loses every write that was not synced, and tells no peer. */
   stop(isPowerCut: boolean): void {
     if (this.machine === null) return;
-    for (const [name, amount] of Object.entries(this.machine.status().counts))
-      this.#platform.timeline.count(name, amount);
+    const { counts } = this.machine.status();
+    for (const name of ['elections', 'steps']) this.#platform.timeline.count(name, counts[name] ?? 0);
     const keptCount = isPowerCut ? 0 : this.#random.int(this.#unsynced.length + 1);
     for (const persist of this.#unsynced.slice(0, keptCount)) this.#write(persist);
     if (keptCount < this.#unsynced.length) this.#platform.timeline.count('unsynced writes lost');

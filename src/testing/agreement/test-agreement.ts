@@ -3,16 +3,16 @@
  * docs/guides/AGREEMENT.md has an example. The voters and the handles are real. Time, the network and disks are simulated.
  */
 import { hasCode, HearsayError } from '../../../crdts/error.ts';
-import { type Coordinating, coordinate } from '../../coordination/coordination.ts';
+import { coordinate } from '../../coordination/coordination.ts';
 import { SimulationFailure } from '../failure.ts';
 import type { Random } from '../random.ts';
-import type { Client } from './client.ts';
+import type { Client, Handles } from './client.ts';
 import { Faults, PASSING_FAULTS } from './faults.ts';
 import { formatTrace, shortened } from './simulate.ts';
 import { World } from './world.ts';
 
 /** One simulated process of an app. It must await only these functions: real timers and I/O never finish in time. */
-export interface TestProcess extends Coordinating {
+export interface TestProcess extends Handles {
   /** Such as `worker 2`. */
   readonly name: string;
   /** Waits in virtual time. The process can be paused for much longer, or crash, during any `await`. */

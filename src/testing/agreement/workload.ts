@@ -1,11 +1,11 @@
 /** Clients that use the real keys, locks and queues, and the checks of what those promise to a user. */
 import { hasCode } from '../../../crdts/error.ts';
 import { decodeValue } from '../../../crdts/types/register.ts';
-import { type Coordinating, coordinate, type HeldLock } from '../../coordination/coordination.ts';
+import { coordinate, type HeldLock } from '../../coordination/coordination.ts';
 import type { AgreedRow } from '../../protocol/agreement.ts';
 import { failure, SimulationFailure } from '../failure.ts';
 import type { Random } from '../random.ts';
-import type { Client } from './client.ts';
+import type { Client, Handles } from './client.ts';
 import { epochOf } from './ledger.ts';
 import { findViolation, type KeyCall, type KeyValue } from './linearizability.ts';
 import type { World } from './world.ts';
@@ -217,14 +217,14 @@ export class Workload {
     }
   }
 
-  #connect(): [Client, Coordinating] {
+  #connect(): [Client, Handles] {
     const client = this.#world.addClient();
     client.onTurn = () => this.#checkEnded();
     return [client, coordinate(client, client, { owner: client.name })];
   }
 
   /** Repeats `act`. At the end of the run, it must succeed once more. */
-  #loop(act: (client: Client, handles: Coordinating) => Promise<unknown>): Client {
+  #loop(act: (client: Client, handles: Handles) => Promise<unknown>): Client {
     const [client, handles] = this.#connect();
     this.#running.add(client);
     this.#world.timeline.spawn(async () => {
@@ -244,7 +244,7 @@ export class Workload {
     return client;
   }
 
-  async #increment(agreed: Coordinating['agreed']): Promise<void> {
+  async #increment(agreed: Handles['agreed']): Promise<void> {
     try {
       await agreed<number>('count').update((count = 0) => count + 1);
       this.#increments.done++;
