@@ -80,8 +80,9 @@ function publicNames(sources: ReadonlyMap<string, Node>): ReadonlySet<string> {
     for (const statement of program?.type === 'Program' ? program.body : []) {
       const node = ('declaration' in statement && statement.declaration) || statement;
       if (isTypeNamed(node, name)) collect(path, node);
-      if (!('source' in node) || node.source === null) continue;
-      for (const original of originalsIn(node, name)) visit(posix.join(path, '..', node.source.value), original);
+      if (!('source' in node) || node.source?.type !== 'Literal') continue;
+      const imported = posix.join(path, '..', String(node.source.value));
+      for (const original of originalsIn(node, name)) visit(imported, original);
     }
   };
   collect('src/index.ts', sources.get('src/index.ts'));

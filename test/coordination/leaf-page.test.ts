@@ -52,7 +52,7 @@ test('keys, watches, locks and workers work in the leader tab, a follower, and a
     await worker.stop();
   }
   for (const tab of tabs.toReversed()) {
-    await tab.lease('held').acquire({ ttlMs: 600_000, ifAvailable: true });
+    await tab.lease('held').acquire({ ttlMs: 600_000 });
     await tab.close();
     expect([await member.lease('held').holder(), await tab.agreed('name').get().catch(codeOf)]).toEqual([
       null,

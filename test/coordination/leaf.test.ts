@@ -42,7 +42,7 @@ test('a leaf connects on first use, and competes with a member for names, locks 
   const leaf = await newLeaf();
   const linkCount = proxy.connectionCount;
   const won = await Promise.all([leaf, member].map((store, i) => store.agreed('name').create(i, PATIENT)));
-  expect([won.toSorted(), (await leaf.agreed('name').get()).value]).toEqual([[false, true], won.indexOf(true)]);
+  expect([won.filter(Boolean).length, (await leaf.agreed('name').get()).value]).toEqual([1, won.indexOf(true)]);
 
   const held = await member.lease('l').acquire();
   const waits = vi.spyOn(await gatewayOf(member), 'wait');
