@@ -18,6 +18,8 @@ const LEAVE_MS = 30_000;
 /** The most members that a refusal names. */
 const NAMED_MAX = 10;
 
+const CHOOSE_VOTERS = 'Start the absent voters, or choose others with "hearsay agreement voters".';
+
 const OBSTACLES = {
   absent: 'is not connected',
   unsupported: 'runs a version without agreement, and must be upgraded',
@@ -106,7 +108,7 @@ export class Operator implements AgreementOperator {
       const { failure } = this.#driver;
       if (failure !== null)
         throw leaveFailed('Agreement has stopped on it. Change the voters on another member first.');
-      if (timeout.aborted) throw leaveFailed(reason);
+      if (timeout.aborted) throw leaveFailed(`${reason} ${CHOOSE_VOTERS}`);
       try {
         const voters = this.#successors();
         if (voters.length === 0) throw refusal('No other member is connected.');
