@@ -20,7 +20,7 @@ export function agreementFacts({ agreement, members, state: nodeState }: Status)
   const isSaved = nodeState === 'read-only';
   const leading = isSaved ? 'on' : `${state}, ${leader === null ? 'no leader' : `led by ${nameOf(leader)}`}`;
   const listed = voters.map((voter) => nameOf(voter.node) + (isSaved ? '' : ` (${voter.state})`));
-  const size = `${bytesText(bytes)} of ${bytesText(TABLE_BYTES_MAX)}`;
+  const size = `${bytesText(bytes)} of ${TABLE_BYTES_MAX / 2 ** 20} MiB`;
   return [
     ['agreement', `${leading}; revision ${revision}${trustDisks ? '; disks are trusted' : ''}`],
     ['voters', listed.join(', ')],

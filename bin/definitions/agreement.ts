@@ -99,6 +99,7 @@ function defineLock(program: Command): void {
     .option('--ttl <duration>', 'how long the lock outlasts a crash of this program; default: 10s', span(100))
     .option('--kill-after <duration>', 'the time between SIGTERM and SIGKILL; default: 5% of --ttl', span(0))
     .option('--owner <label>', 'what others see as the holder; default: host name and process id')
+    .option('--json', 'print its own errors as JSON')
     .addHelpText(
       'after',
       `${LOCK}\n${examples('hearsay lock deploy -- ./deploy.sh --all', 'hearsay lock -n -E 0 nightly -- ./report')}`,

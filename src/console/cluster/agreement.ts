@@ -28,7 +28,7 @@ export function Agreement({ status }: { readonly status: Status }): VNode | null
     <header>
       <h2>Agreement <span class="badge ${state === 'available' ? 'good' : 'bad'}">${state}</span></h2>
       <span class="muted">
-        ${plural(keyCount, 'agreed key')} · ${formatBytes(bytes)} of ${formatBytes(TABLE_BYTES_MAX)}${trustDisks && ' · disks are trusted'}
+        ${plural(keyCount, 'agreed key')} · ${formatBytes(bytes)} of ${TABLE_BYTES_MAX / 2 ** 20} MiB${trustDisks && ' · disks are trusted'}
       </span>
     </header>
     ${problems.map(

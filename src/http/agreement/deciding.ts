@@ -89,7 +89,7 @@ export async function decide(call: Call, operationWith: (id: string) => Operatio
   const lastTryMs = performance.now() + 0.9 * timeoutMs;
   const isChange = operation.type !== 'read';
   let isInDoubt = false;
-  let reason = 'no answer in time';
+  let reason = 'They did not answer in time.';
   try {
     for (;;) {
       since ??= await gateway.since(signal).catch(unlessNoMajority);
@@ -136,10 +136,7 @@ const unknown = (text: string, facts: Readonly<Record<string, unknown>>): Hearsa
   new HearsayError('OutcomeUnknown', `The request may or may not have been executed. ${text}`, facts);
 
 const noMajority = (reason: string): HearsayError =>
-  new HearsayError(
-    'NoMajority',
-    `Cannot reach a majority of the voters (${reason.replace(/\.$/, '')}). The request was not executed.`,
-  );
+  new HearsayError('NoMajority', `Cannot reach a majority of the voters, so the request was not executed. ${reason}`);
 
 const waitingCounts = new WeakMap<ApiStore, number>();
 
