@@ -112,6 +112,8 @@ function defineLock(program: Command): void {
 function defineQueue(program: Command): void {
   const queues = program
     .command('queue')
+    // The long argument lists leave less room than commander needs by default to wrap the descriptions.
+    .configureHelp({ minWidthToWrap: 30 })
     .description('Add, claim and finish the jobs of work queues.')
     .addHelpText('after', examples(`hearsay queue add mail '{"to":"ann"}'`, 'hearsay queue list'));
 
