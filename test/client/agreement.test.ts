@@ -86,10 +86,12 @@ test.each([
   ['ECONNRESET', 'OutcomeUnknown'],
   ['ECONNREFUSED', 'NoMajority'],
 ])('if every try ends in %s, the error is %s', async (code, expected) => {
-  const client = withTries((await soleVoter()).address, () => Promise.reject(new TypeError('', { cause: { code } })));
-  // This caches a revision and loads the code, so that the short timeout covers only the tries.
-  await client.agreed('a').get({ isLocal: true });
-  await expect(client.agreed('a').set(1, { timeoutMs: 500 })).rejects.toMatchObject({ code: expected });
+  const fetch: Fetch = async (url) => {
+    if (url.endsWith('/revision')) return new Response('{"revision": 1}');
+    throw new TypeError('fetch failed', { cause: { code } });
+  };
+  const client = new Client('http://127.0.0.1', { fetch });
+  await expect(client.agreed('a').set(1, { timeoutMs: 200 })).rejects.toMatchObject({ code: expected });
 });
 
 test("a token's refusal is certain, and is not retried", async () => {

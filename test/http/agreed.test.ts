@@ -8,6 +8,7 @@ import { runningNodeOf } from '../../src/http/running-node.ts';
 import type { Store } from '../../src/index.ts';
 import { countWaits, intercept, soleVoter } from '../support/agreed-http.ts';
 import { Contract, type Document } from '../support/contract.ts';
+import type { Answer } from '../support/http-fake.ts';
 import { afterEachTidy, openStore, until } from '../support/stores.ts';
 
 afterEachTidy();
@@ -15,7 +16,7 @@ afterEachTidy();
 const contract = new Contract(JSON.parse(JSON.stringify(documentOf(ROUTES))) as Document);
 
 /** The response's JSON, with its status and `retry-after`. */
-type Reply = Record<string, any>;
+type Reply = Answer['json'];
 
 function askerOf(store: Store, token?: string) {
   return async (request: string, body?: object, headers: Record<string, string> = {}): Promise<Reply> => {
