@@ -116,3 +116,10 @@ test.each([
     code: 'InvalidOption',
   });
 });
+
+test('many runs expose the missing fencing check, so the default number does not miss it', async () => {
+  const results = [];
+  for (let seed = 1; seed <= 8; seed++)
+    results.push(...(await Promise.allSettled([testAgreement({ ...deposits(false), seed, runs: 1 })])));
+  expect(results.filter(({ status }) => status === 'rejected').length).toBeGreaterThanOrEqual(2);
+});

@@ -15,6 +15,7 @@ import { nodesOf, type World } from './world.ts';
 export const PASSING_FAULTS = [
   'partition',
   'leader isolated',
+  'member isolated',
   'one-way stall',
   'link reset',
   'lingering link',
@@ -62,6 +63,7 @@ export class Faults {
     this.#random = random;
     for (const kind of kinds) this.#weights[kind] = random.pick(kind === 'recovery' ? [0, 0, 1] : [0, 0, 1, 3]);
     this.#weights[random.pick(kinds)] = 3;
+    if (random.chance(0.6)) this.#weights['leader isolated'] = this.#weights['member isolated'] = 4;
     this.#anchor = random.pick(world.members);
     const others = world.members.filter((member) => member !== this.#anchor);
     this.#copied = this.#weights.rollback || this.#weights.clone ? random.pick(others).node : null;
@@ -102,7 +104,13 @@ export class Faults {
       const [moment, before] = [this.#random.weighted({ any: 2, soon: 1, election: 1 }), leaderCount()];
       if (moment === 'election') await this.#world.until(() => leaderCount() !== before, 2 * gapMs, 3);
       await timeline.sleep(this.#random.next() * (moment === 'any' ? 2 * gapMs : 8 * (network.delayMs + 1)));
-      this.#inflict(this.#random.weighted(this.#weights));
+      // Without clients, half of them strike when a write is acknowledged, and only its quorum knows it.
+      const leader = this.#world.leader();
+      if (leader !== undefined && this.#world.clients.length === 0 && this.#random.chance(0.5)) {
+        const name = `k${timeline.moment()}-last`;
+        await this.#world.try(leader, { type: 'put', name, version: 0, value: new Uint8Array(1) }, 200);
+      }
+      if (timeline.nowMs < endMs) this.#inflict(this.#random.weighted(this.#weights));
     }
   }
 
@@ -127,7 +135,7 @@ export class Faults {
     const member = (random.chance(0.4) ? world.leader() : undefined) ?? random.pick(members);
     const peer = random.pick(members.filter((other) => other !== member));
     const client = world.clients.length === 0 ? undefined : random.pick(world.clients);
-    const ms = random.int(random.pick([100, 1_000, fault.startsWith('client') ? this.#longestMs : 3_000]));
+    const ms = random.int(random.pick([100, 1_000, 3_000, fault.startsWith('client') ? this.#longestMs : 3_000]));
     const later = (action: () => void): void => timeline.after(ms, () => this.#isCalm || action());
     const report = (subject: string): void => {
       timeline.count(`fault: ${fault}`);
@@ -160,7 +168,11 @@ export class Faults {
         );
       }
       case 'leader isolated':
+        // Voters that were cut off return at the same moment, and take part in the election with their old tables.
+        if (random.chance(0.7)) network.heal();
         return partition([world.leader() ?? member], members);
+      case 'member isolated':
+        return partition([peer], members);
       case 'one-way stall':
         report(`${member.node} to ${peer.node} for ${ms} ms`);
         network.stall(member, peer);

@@ -158,7 +158,19 @@ async function runOnce<State>(
       timeline.note(`FAULT client crash: ${client.name}`);
       crashes.get(client)?.();
     });
-  await faults.inflictFor(durationMs);
+  // Most mistakes need one process to outstay its lease while the others work. Each election restarts the lease's timer,
+  // so most runs have few other faults.
+  for (let atMs = random.int(durationMs / 6); atMs < durationMs; ) {
+    const ms = random.between(durationMs / 6, durationMs / 2);
+    timeline.after(atMs, () => {
+      if (clients.length === 0) return;
+      const client = random.pick(clients);
+      timeline.note(`FAULT client pause: ${client.name} for ${Math.round(ms)} ms`);
+      client.computer.stop(ms, false);
+    });
+    atMs += ms + random.int(durationMs / 6);
+  }
+  await faults.inflictFor(durationMs, random.pick([600, 3_000, 10_000, 10_000]));
   await faults.end();
   if (eventually !== undefined) {
     await world.until(() => clients.every((client) => !client.isCutOff), durationMs, 500);
