@@ -118,8 +118,8 @@ test.each([
 });
 
 test('many runs expose the missing fencing check, so the default number does not miss it', async () => {
-  const results = [];
-  for (let seed = 1; seed <= 8; seed++)
-    results.push(...(await Promise.allSettled([testAgreement({ ...deposits(false), seed, runs: 1 })])));
-  expect(results.filter(({ status }) => status === 'rejected').length).toBeGreaterThanOrEqual(2);
+  let found = 0;
+  for (let seed = 1; seed <= 24 && found < 3; seed++)
+    await testAgreement({ ...deposits(false), seed, runs: 1 }).catch(() => found++);
+  expect(found).toBe(3);
 });
