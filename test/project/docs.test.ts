@@ -56,6 +56,7 @@ describe('TypeScript in the documents', () => {
   const expected: readonly (readonly [document: string, line: string | null])[] = [
     ['README.md', "hello [ 'milk' ]"],
     ['docs/guides/AGREEMENT.md', 'true false'],
+    ['docs/guides/AGREEMENT.md', null],
     ['docs/guides/APPS.md', '[ 0, 2 ]'],
     ['docs/guides/APPS.md', "[ 'Rice', 'Tea' ]"],
     ['docs/guides/APPS.md', 'tea'],

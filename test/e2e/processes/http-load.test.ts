@@ -22,7 +22,7 @@ beforeAll(async () => {
   dir = mkdtempSync(join(tmpdir(), 'hearsay-load-'));
   const outfile = join(dir, 'http-child.mjs');
   const entryPoint = fileURLToPath(new URL('../../support/http-child.ts', import.meta.url));
-  const format = { bundle: true, platform: 'node', format: 'esm', packages: 'external' } as const;
+  const format = { bundle: true, platform: 'node', format: 'esm', target: 'node20', packages: 'external' } as const;
   await build({ entryPoints: [entryPoint], outfile, ...format });
   symlinkSync(fileURLToPath(new URL('../../../node_modules', import.meta.url)), join(dir, 'node_modules'), 'junction');
   child = fork(outfile, { execArgv: ['--expose-gc'] });

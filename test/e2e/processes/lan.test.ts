@@ -226,7 +226,7 @@ beforeAll(async () => {
   compiled = join(dir, 'lan-child.mjs');
   await build({
     entryPoints: [fileURLToPath(new URL('../../support/lan-child.ts', import.meta.url))],
-    ...{ outfile: compiled, bundle: true, platform: 'node', format: 'esm', packages: 'external' },
+    ...{ outfile: compiled, bundle: true, platform: 'node', format: 'esm', target: 'node20', packages: 'external' },
   });
   return () => rmSync(dir, { recursive: true, force: true });
 });
