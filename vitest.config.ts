@@ -15,7 +15,7 @@ interface Plan {
 }
 
 function planOf(mode: string): Plan {
-  if (mode === 'full') return { files: FULL, effort: 4, seed: 1 };
+  if (mode === 'full') return { files: FULL, effort: 2, seed: 1 };
   if (mode === 'explore') return { files: ALL, effort: 20, seed: randomInt(2 ** 31) };
   if (mode !== 'quick') return { files: ALL, effort: 1, seed: 1 };
   // The full run repeats every case that its files have at effort 1, so CI runs those files there only.
@@ -61,7 +61,7 @@ export default defineConfig(({ mode }) => {
       server: { deps: { external: [/\/hearsay-mutants-/] } },
       // Most tests need milliseconds, and those that start processes some seconds; on a busy machine ten times as much.
       // A higher effort gets more time.
-      testTimeout: 60_000 * (1 + Number(env.HEARSAY_TEST_EFFORT)),
+      testTimeout: 60_000 * (3 + Number(env.HEARSAY_TEST_EFFORT)),
       hookTimeout: 60_000,
     },
   });

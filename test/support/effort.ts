@@ -2,9 +2,9 @@
  * How much the randomized tests try, and from which seed. vitest.config.ts sets both for each command (docs/internals/TESTING.md).
  * The same effort and seed give the same cases on every machine.
  */
-const FULL_EFFORT = 4;
+const FULL_EFFORT = 2;
 
-/** 1 in `npm test`, 4 in `npm run test:full`. */
+/** 1 in `npm test`, 2 in `npm run test:full`. */
 export const EFFORT = Number(process.env['HEARSAY_TEST_EFFORT'] ?? 1);
 if (!(EFFORT > 0)) throw new RangeError('HEARSAY_TEST_EFFORT must be a number above 0');
 

@@ -26,8 +26,8 @@ async function passing(profile: string, count: number, seed = SEED * 1_000): Pro
 
 test('every invariant holds under random faults', { timeout }, async () => {
   const counts = new Map([
-    ...(await passing('storm', runs(isThorough ? 10 : 4))),
-    ...(await passing('mixed', runs(isThorough ? 6 : 2))),
+    ...(await passing('storm', runs(isThorough ? 20 : 4))),
+    ...(await passing('mixed', runs(isThorough ? 12 : 2))),
   ]);
   const reached = ['histories checked', 'key calls: done'];
   if (isThorough) {

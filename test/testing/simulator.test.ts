@@ -22,9 +22,9 @@ import { KEPT } from '../support/schedules.ts';
 import { isThorough, runs, SEED } from '../support/effort.ts';
 
 /** A schedule takes about 40 ms. */
-const RANDOM_RUNS = runs(isThorough ? 200 : 60);
+const RANDOM_RUNS = runs(isThorough ? 400 : 60);
 /** The branches of the guard come up once in a thousand schedules, but once in thirty of the profile `rot`. */
-const ROT_RUNS = isThorough ? runs(20) : 0;
+const ROT_RUNS = isThorough ? runs(40) : 0;
 
 describe('kept schedules', () => {
   test.each(KEPT)('%s', (_file, schedule) => {
