@@ -2,7 +2,7 @@
  * What a disk may do to a data file: each page of one is overwritten, in a way that the seed chooses. LMDB would end this process over many of
  * them, so that it says something, too, that the test comes to its end.
  */
-import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { closeSync, mkdirSync, openSync, readFileSync, rmSync, writeFileSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import type { HearsayError } from '../../crdts/error.ts';
@@ -298,9 +298,12 @@ describe('a node whose disk has damaged its file', () => {
     await fillStore(dir);
     const store = await openStore({ dir, pace: { ...QUICK, scrubMs: 10 } });
     const file = join(dir, 'data.mdb');
-    const whole = readFileSync(file);
-    const page = Math.floor(whole.lastIndexOf('value 700') / PAGE_BYTES);
-    writeFileSync(file, whole.fill(0xff, page * PAGE_BYTES, (page + 1) * PAGE_BYTES), { flag: 'r+' });
+    const page = Math.floor(readFileSync(file).lastIndexOf('value 700') / PAGE_BYTES);
+    // LMDB reports a zeroed page to a lookup. A scan that reaches a corrupt page first can crash the process.
+    const fd = openSync(file, 'r+');
+    writeSync(fd, Buffer.alloc(PAGE_BYTES), 0, PAGE_BYTES, page * PAGE_BYTES);
+    closeSync(fd);
+    expect(codeThrown(() => store.register('key 700').get())).toBe('PageDamaged');
     await until(() => store.status().state === 'failed');
     expect(store.status().failure).toMatchObject({ code: 'PageDamaged' });
     const { good, damaged } = await keysOf(store);
