@@ -1,4 +1,4 @@
-/** The lines about agreement in `hearsay status` and `hearsay agreement status`. There are none while it is off. */
+/** The lines about agreement in `hearsay status` and `hearsay agreement status`. Empty while agreement is off. */
 import type { AgreementReport, Status } from '../src/client/index.ts';
 import { checkAgreement, TABLE_BYTES_MAX } from '../src/http/diagnosis.ts';
 import { bytesText, namesOf } from './format.ts';

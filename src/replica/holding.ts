@@ -232,7 +232,7 @@ export class Holding {
     for (const link of this.#core.links.values()) if (this.#hasAll(link)) return this.#narrow();
   }
 
-  /** Withholds the unsent writes that the token forbids, and refetches their records. Returns false if there are none. */
+  /** Withholds the unsent writes that the token forbids, and refetches their records. Returns whether it found any. */
   #revert(link: Link): boolean {
     this.#searched.add(link);
     if (this.grant === undefined) return false;

@@ -266,7 +266,7 @@ export class LeafGateway implements Gateway {
     }
   }
 
-  /** Returns the rows after the member has had its time to send them, or null if there are none. */
+  /** Waits a limited time for the member to send the rows. Returns null if they are still unknown. */
   async #first(range: RowRange, following: Following, signal: AbortSignal, ms: number): Promise<ViewedRows | null> {
     const isSettled = (): boolean =>
       following.hasArrived || following.error !== undefined || this.#closed !== undefined;
