@@ -44,6 +44,7 @@ const BEATS_PER_TIMEOUT = 5;
 const QUEUED_BYTES_MAX = 96 * 2 ** 20;
 /** Votes that wait for the disk. A peer sends one at a time, so only a stuck disk gets here. */
 const UNSYNCED_MAX = 256;
+const UNSYNCED_BYTES_MAX = 64 * 2 ** 20;
 
 const OFF = 'Agreement is off. Turn it on for the cluster with `hearsay agreement init`.';
 const CONFLICT =
@@ -110,8 +111,11 @@ export class Agreement implements AgreementMachine {
     peer.hasSpoken = true;
     try {
       for (const each of peer.lane.receive(bytes)) {
-        if (member.voter.backlog > UNSYNCED_MAX) return this.#close(peer, 'Overloaded', 'The disk does not keep up.');
-        this.#handle(peer, decode(message, each));
+        const body = decode(message, each);
+        const { voter } = member;
+        if (voter.backlog > UNSYNCED_MAX || (body.type === 'accept' && voter.unsyncedBytes > UNSYNCED_BYTES_MAX))
+          return this.#close(peer, 'Overloaded', 'The disk does not keep up.');
+        this.#handle(peer, body);
         this.#dropResigned();
       }
     } catch (error) {

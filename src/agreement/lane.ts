@@ -17,7 +17,7 @@ const HEADER_BYTES_MAX = 18;
 const LENGTH_BYTES = 4;
 const WINDOW_FRAMES = 4;
 /** A full table with its remembered outcomes is well below this. */
-const MESSAGE_BYTES_MAX = 32 * 2 ** 20;
+const MESSAGE_BYTES_MAX = 16 * 2 ** 20;
 
 const writer = new Writer();
 

@@ -13,6 +13,7 @@ import type { Member, Peer } from './member.ts';
 import type { Call, MessageOf } from './messages.ts';
 import { isQuorum, isVoter } from './quorum.ts';
 import { Replicator } from './replication.ts';
+import { Rows } from './table-rows.ts';
 import { Table } from './table.ts';
 import { compareBallots, EPOCH_REVISIONS } from './terms.ts';
 import type { Ballot, Head, VoterName, VoterSet } from './terms.ts';
@@ -264,7 +265,7 @@ export class Leader {
     const { voter, view, foundings } = this.#member;
     foundings.learn(head.founding);
     const rows = view.head?.founding.id === head.founding.id ? voter.rowsSince(view.revision) : null;
-    if (rows === null) view.replace(head, voter.table.rows.all());
+    if (rows === null) view.replace(head, new Rows(voter.table.rows.all()));
     else view.advance(head, rows);
     this.#publish();
   }

@@ -1,7 +1,7 @@
 /** The messages between members, and their encoding. docs/internals/AGREEMENT.md says when each is sent. */
 import { refuseUnless } from '../../crdts/bytes.ts';
 import * as rows from '../protocol/agreement-codec.ts';
-import { VOTERS_MAX } from '../protocol/agreement.ts';
+import { CHANGES_MAX, VOTERS_MAX } from '../protocol/agreement.ts';
 import type { AgreementRequest, Answer, RowChange, RowKind } from '../protocol/agreement.ts';
 import { FOUNDINGS_MAX, SUPERSEDED_MAX } from './foundings.ts';
 import { EPOCH_MAX, MEMBERS_MAX, TERM_MAX } from './terms.ts';
@@ -128,7 +128,7 @@ export const head: Codec<Head> = {
   },
 };
 
-export const rowChanges = list<RowChange>({ write: rows.writeRowChange, read: rows.readRowChange }, 0, Infinity);
+export const rowChanges = list<RowChange>({ write: rows.writeRowChange, read: rows.readRowChange }, 0, CHANGES_MAX);
 export const steps = list(blob, 1, STEPS_MAX);
 const position = nullable(struct<ViewPosition>({ founding: id, revision }));
 const voterNodes = list(id, 1, VOTERS_MAX);

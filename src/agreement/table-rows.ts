@@ -1,8 +1,8 @@
 /** The rows of the agreement table in order, with their size and counts. A view is just this. */
-import { SortedMap } from '../../crdts/sorted-map.ts';
 import { utf8Length } from '../protocol/agreement-check.ts';
 import { changeOf } from '../protocol/agreement-codec.ts';
 import type { AgreedRow, JobRow, RowChange, RowId, RowRange } from '../protocol/agreement.ts';
+import { SortedList } from './sorted-list.ts';
 
 /** What a row costs besides its texts and value. It is more than the rest of its encoding. */
 const ROW_BYTES = 64;
@@ -10,12 +10,25 @@ const ROW_BYTES = 64;
 /** A unique string that sorts by kind, name and job id. Names contain no NUL. */
 export const keyOf = ({ kind, name, job }: RowId): string => `${kind[0]}${name}\0${kind === 'job' ? job : ''}`;
 
+export const compareTexts = (a: string, b: string): number => (a === b ? 0 : a < b ? -1 : 1);
+
+/** The order of `keyOf`. */
+const compareIds = (a: RowId, b: RowId): number =>
+  compareTexts(a.kind, b.kind) || compareTexts(a.name, b.name) || (a.kind === 'job' ? compareTexts(a.job!, b.job!) : 0);
+
+const isSorted = (ids: readonly RowId[]): boolean => ids.every((id, i) => i === 0 || compareIds(ids[i - 1]!, id) < 0);
+
+/** Keeps the last change of each row. */
+export const latestOf = (changes: readonly RowChange[]): readonly RowChange[] =>
+  isSorted(changes) ? changes : [...new Map(changes.map((change) => [keyOf(change), change])).values()];
+
 /** What the row counts toward the table's limit. */
 export function bytesOf(row: AgreedRow | null): number {
   if (row === null) return 0;
   if (row.kind === 'key') return ROW_BYTES + utf8Length(row.name) + row.value.length;
   if (row.kind === 'lease') return ROW_BYTES + utf8Length(row.name + row.owner);
-  return ROW_BYTES + utf8Length(row.name + row.job + row.owner + row.error) + row.value.length;
+  const textBytes = utf8Length(row.name) + utf8Length(row.job) + utf8Length(row.owner) + utf8Length(row.error);
+  return ROW_BYTES + textBytes + row.value.length;
 }
 
 /** An upper bound of the change's encoded size. */
@@ -25,17 +38,17 @@ export const changeBytesOf = ({ name, job = '', row }: RowChange): number =>
 export const isInRange = ({ kind, name }: RowId, range: RowRange): boolean =>
   kind === range.kind && (range.isPrefix === true ? name.startsWith(range.name) : name === range.name);
 
-/** Returns the changes that turn `before` into `after`. Rows with the same id and version are equal. */
+/** Returns the changes that turn `before` into `after`. Neither has an id twice. Equal versions mean equal rows. */
 export function changesBetween(before: Iterable<AgreedRow>, after: Iterable<AgreedRow>): RowChange[] {
-  const left = new Map<string, AgreedRow>();
-  for (const row of before) left.set(keyOf(row), row);
+  const old = [...before].toSorted(compareIds);
   const changes: RowChange[] = [];
-  for (const row of after) {
-    const key = keyOf(row);
-    if (left.get(key)?.version !== row.version) changes.push(changeOf(row, row));
-    left.delete(key);
+  let at = 0;
+  for (const row of [...after].toSorted(compareIds)) {
+    for (; at < old.length && compareIds(old[at]!, row) < 0; at++) changes.push(changeOf(old[at]!, null));
+    const previous = at < old.length && compareIds(old[at]!, row) === 0 ? old[at++]! : null;
+    if (previous?.version !== row.version) changes.push(changeOf(row, row));
   }
-  for (const row of left.values()) changes.push(changeOf(row, null));
+  for (; at < old.length; at++) changes.push(changeOf(old[at]!, null));
   return changes;
 }
 
@@ -46,13 +59,10 @@ export interface RowCounts {
   readonly jobCounts: Readonly<Record<JobRow['state'], number>>;
 }
 
-/** Sorts after every key. */
-const END = 'z';
-
 export class Rows {
-  readonly #rows = new SortedMap<AgreedRow>();
+  readonly #rows = new SortedList<RowId, AgreedRow>(compareIds);
   /** By kind, and for jobs by state. */
-  readonly #counts = new Map<string, number>();
+  readonly #counts = { key: 0, lease: 0, delayed: 0, ready: 0, claimed: 0, dead: 0 };
   #bytes = 0;
 
   constructor(rows: Iterable<AgreedRow> = []) {
@@ -64,15 +74,20 @@ export class Rows {
   }
 
   get(id: RowId): AgreedRow | null {
-    return this.#rows.get(keyOf(id)) ?? null;
+    return this.#rows.get(id);
+  }
+
+  /** Returns what `bytes` would be after these changes. */
+  bytesAfter(changes: readonly RowChange[]): number {
+    return latestOf(changes).reduce(
+      (sum, change) => sum + bytesOf(change.row) - bytesOf(this.get(change)),
+      this.#bytes,
+    );
   }
 
   /** Writes or deletes a row, and returns the previous one. */
   set(id: RowId, row: AgreedRow | null): AgreedRow | null {
-    const key = keyOf(id);
-    const before = this.#rows.get(key) ?? null;
-    if (row === null) this.#rows.delete(key);
-    else this.#rows.put(key, row);
+    const before = this.#rows.set(id, row);
     this.#count(before, -1);
     this.#count(row, 1);
     return before;
@@ -85,7 +100,7 @@ export class Rows {
   /** Returns the rows in the order of name and job id. */
   range(range: RowRange): AgreedRow[] {
     const found: AgreedRow[] = [];
-    for (const [, row] of this.#rows.range(range.kind[0] + range.name, END)) {
+    for (const row of this.#rows.from({ kind: range.kind, name: range.name, job: '' })) {
       if (!isInRange(row, range)) break;
       found.push(row);
     }
@@ -93,19 +108,17 @@ export class Rows {
   }
 
   all(): AgreedRow[] {
-    return Array.from(this.#rows.range('', END), ([, row]) => row);
+    return this.#rows.all();
   }
 
   counts(): RowCounts {
-    const of = (name: string): number => this.#counts.get(name) ?? 0;
-    const jobCounts = { delayed: of('delayed'), ready: of('ready'), claimed: of('claimed'), dead: of('dead') };
-    return { bytes: this.#bytes, keyCount: of('key'), leaseCount: of('lease'), jobCounts };
+    const { key, lease, ...jobCounts } = this.#counts;
+    return { bytes: this.#bytes, keyCount: key, leaseCount: lease, jobCounts };
   }
 
   #count(row: AgreedRow | null, sign: number): void {
     if (row === null) return;
-    const name = row.kind === 'job' ? row.state : row.kind;
-    this.#counts.set(name, (this.#counts.get(name) ?? 0) + sign);
+    this.#counts[row.kind === 'job' ? row.state : row.kind] += sign;
     this.#bytes += sign * bytesOf(row);
   }
 }

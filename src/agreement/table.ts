@@ -7,7 +7,6 @@
  *
  * Rows are immutable, so answers, changes and views can share them.
  */
-import { SortedMap } from '../../crdts/sorted-map.ts';
 import { changeOf } from '../protocol/agreement-codec.ts';
 import { TABLE_BYTES_MAX } from '../protocol/agreement.ts';
 import type {
@@ -22,9 +21,10 @@ import type {
   RowKind,
   TableChanges,
 } from '../protocol/agreement.ts';
+import { SortedList } from './sorted-list.ts';
 import { expired, renumbered, resultOf, targetOf, timeoutOf } from './table-operations.ts';
 import type { Write } from './table-operations.ts';
-import { bytesOf, changeBytesOf, keyOf, Rows } from './table-rows.ts';
+import { bytesOf, changeBytesOf, compareTexts, keyOf, Rows } from './table-rows.ts';
 
 export const OUTCOMES_MAX = 10_000;
 
@@ -37,12 +37,15 @@ export interface TableLimits {
   readonly outcomes?: number;
 }
 
-const readyKeyOf = ({ name, added, job }: JobRow): string => `${name}\0${String(added).padStart(16, '0')}${job}`;
+type Age = Pick<JobRow, 'name' | 'added' | 'job'>;
+
+const compareAges = (a: Age, b: Age): number =>
+  compareTexts(a.name, b.name) || a.added - b.added || compareTexts(a.job, b.job);
 
 export class Table {
   readonly #rows = new Rows();
   /** The ready jobs, by queue and age. */
-  readonly #ready = new SortedMap<JobRow>();
+  readonly #ready = new SortedList<Age, JobRow>(compareAges);
   /** The claimed jobs by token, so that a remembered claim need not name its job. */
   readonly #claimed = new Map<number, JobRow>();
   readonly #outcomes = new Map<string, Remembered>();
@@ -115,13 +118,16 @@ export class Table {
     return true;
   }
 
-  /** Continues at `revision`, which must be higher. Every row gets it as its version, and all outcomes are forgotten. */
+  /**
+   * Continues at `revision`, which must be higher. Every row gets it as its version, and all outcomes are forgotten.
+   * `takeChanges` does not include this, because a recovery sends the whole table.
+   */
   renumber(revision: number): void {
     this.#revision = revision;
     this.#deletedAt = revision;
     this.#forget(revision);
     // ⚑ agreed-renumber
-    for (const row of this.#rows.all()) this.#change(row, renumbered(row, revision));
+    for (const row of this.#rows.all()) this.#set(row, renumbered(row, revision));
   }
 
   /** The rows that a new leader must time. Later ones appear in `takeChanges`. See `timeoutOf`. */
@@ -146,6 +152,25 @@ export class Table {
     this.#changed.clear();
     this.#added = [];
     return { revision: this.#revision, floor: this.#floor, rows, outcomes };
+  }
+
+  /**
+   * Whether the table would be within its limits after these steps. A leader's own table always is: what a full table
+   * still allows does not grow it. Outcomes must be in order, or they would never be forgotten.
+   */
+  canHold(steps: readonly TableChanges[]): boolean {
+    const floor = steps.at(-1)?.floor ?? this.#floor;
+    let kept = this.#oldest;
+    while ((this.#history[kept]?.revision ?? Infinity) <= floor) kept++;
+    let count = this.#history.length - kept;
+    let newest = this.#history.at(-1)?.revision ?? 0;
+    for (const { revision } of steps.flatMap(({ outcomes }) => outcomes)) {
+      if (revision <= newest) return false;
+      newest = revision;
+      if (revision > floor) count++;
+    }
+    const rows = steps.length === 1 ? steps[0]!.rows : steps.flatMap((step) => step.rows);
+    return count <= this.#outcomesMax && this.#rows.bytesAfter(rows) <= this.#bytesMax;
   }
 
   /** Stores the next step, or the next part of one, without executing anything. */
@@ -196,7 +221,7 @@ export class Table {
   }
 
   #oldestReady(queue: string): JobRow | null {
-    for (const [, row] of this.#ready.range(`${queue}\0`, `${queue}\u0001`)) return row;
+    for (const row of this.#ready.from({ name: queue, added: 0, job: '' })) return row.name === queue ? row : null;
     return null;
   }
 
@@ -209,11 +234,11 @@ export class Table {
   #set(id: RowId, row: AgreedRow | null): void {
     const before = this.#rows.set(id, row);
     if (before?.kind === 'job') {
-      if (before.state === 'ready') this.#ready.delete(readyKeyOf(before));
+      if (before.state === 'ready') this.#ready.set(before, null);
       this.#claimed.delete(before.token);
     }
     if (row?.kind !== 'job') return;
-    if (row.state === 'ready') this.#ready.put(readyKeyOf(row), row);
+    if (row.state === 'ready') this.#ready.set(row, row);
     if (row.token > 0) this.#claimed.set(row.token, row);
   }
 

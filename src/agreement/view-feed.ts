@@ -4,10 +4,12 @@
  * it has missed in one message.
  */
 import { refuseUnless } from '../../crdts/bytes.ts';
+import { TABLE_BYTES_MAX } from '../protocol/agreement.ts';
 import type { Member, Peer } from './member.ts';
 import { rowChanges } from './messages.ts';
 import type { MessageOf, ViewPosition } from './messages.ts';
 import type { Route } from './router.ts';
+import { Rows } from './table-rows.ts';
 import { decode } from './wire.ts';
 
 interface Follower {
@@ -51,18 +53,20 @@ export class ViewFeed {
   }
 
   onView(peer: Peer, { serial, head, isWhole, changes: bytes }: MessageOf<'view'>): void {
-    const { view, foundings } = this.#member;
+    const { view, foundings, options } = this.#member;
     if (peer !== this.#source || serial !== this.#serial) return;
     foundings.learn(head.founding);
     // A founding that is not current never becomes so, and neither do later messages that build on this one.
     if (!foundings.isCurrent(head.founding.id)) return;
     refuseUnless(isWhole || view.head?.founding.id === head.founding.id, 'a view without its base');
     const changes = decode(rowChanges, bytes);
-    if (isWhole)
-      view.replace(
-        head,
-        changes.flatMap(({ row }) => row ?? []),
-      );
+    const whole = isWhole ? new Rows() : null;
+    whole?.apply(changes);
+    const size = whole?.bytes ?? view.rows.bytesAfter(changes);
+    // The view ignores an older step, whose changes need not fit the present rows.
+    const fits = head.stamp.revision <= view.revision || size <= (options.limits?.tableBytes ?? TABLE_BYTES_MAX);
+    refuseUnless(fits, 'a view beyond the limit of the table');
+    if (whole !== null) view.replace(head, whole);
     else view.advance(head, changes);
   }
 

@@ -1,10 +1,10 @@
 /** A member's copy of the rows as of a decided step, and the recent changes with which it brings others up to date. */
 import { changeOf } from '../protocol/agreement-codec.ts';
-import type { AgreedRow, RowChange } from '../protocol/agreement.ts';
+import type { RowChange } from '../protocol/agreement.ts';
 import type { AgreementEffect, SavedView } from './contract.ts';
 import type { Foundings } from './foundings.ts';
 import * as messages from './messages.ts';
-import { changeBytesOf, changesBetween, keyOf, Rows } from './table-rows.ts';
+import { changeBytesOf, changesBetween, latestOf, Rows } from './table-rows.ts';
 import type { Founding, Head } from './terms.ts';
 import { decode, encode, struct } from './wire.ts';
 
@@ -28,14 +28,14 @@ interface Move {
 
 export class View {
   head: Head | null = null;
-  readonly rows: Rows;
+  rows: Rows;
   readonly #foundings: Foundings;
   #recent: Move[] = [];
   #recentBytes = 0;
   /** The last result of `changesSince`. Most followers need the same one. */
   #encoded: { readonly first: number; readonly bytes: Uint8Array } | null = null;
   /** What the platform has not been told. */
-  readonly #unreported = new Map<string, RowChange>();
+  #unreported: RowChange[] = [];
   #reportedHead: Head | null = null;
   #reportedFoundings: readonly Founding[];
 
@@ -68,14 +68,21 @@ export class View {
     while (this.#recent.length > 1 && this.#recentBytes > RECENT_BYTES_MAX) {
       this.#recentBytes -= this.#recent.shift()!.bytes;
     }
-    this.#apply(head, changes);
+    this.#moveTo(head);
+    for (const change of changes) {
+      const before = this.rows.set(change, change.row);
+      if (before?.version !== change.row?.version) this.#unreported.push(change);
+    }
   }
 
-  replace(head: Head, rows: Iterable<AgreedRow>): void {
+  /** Takes ownership of `rows`. */
+  replace(head: Head, rows: Rows): void {
     if (!this.#isBefore(head)) return;
     this.#recent = [];
     this.#recentBytes = 0;
-    this.#apply(head, changesBetween(this.rows.all(), rows));
+    this.#moveTo(head);
+    this.#unreported = this.#unreported.concat(changesBetween(this.rows.all(), rows.all()));
+    this.rows = rows;
   }
 
   /** Returns what takes another view from `position` to this one. */
@@ -96,8 +103,8 @@ export class View {
     const { head } = this;
     const foundings = this.#foundings.known;
     if (head === null || (head === this.#reportedHead && foundings === this.#reportedFoundings)) return null;
-    const changes = [...this.#unreported.values()];
-    this.#unreported.clear();
+    const changes = latestOf(this.#unreported);
+    this.#unreported = [];
     this.#reportedHead = head;
     this.#reportedFoundings = foundings;
     return { type: 'view', revision: this.revision, head: encode(savedHead, { head, foundings }), changes };
@@ -108,12 +115,8 @@ export class View {
     return this.revision < head.stamp.revision;
   }
 
-  #apply(head: Head, changes: readonly RowChange[]): void {
+  #moveTo(head: Head): void {
     this.head = head;
     this.#encoded = null;
-    for (const change of changes) {
-      const before = this.rows.set(change, change.row);
-      if (before?.version !== change.row?.version) this.#unreported.set(keyOf(change), change);
-    }
   }
 }

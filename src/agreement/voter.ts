@@ -9,7 +9,7 @@
  */
 import { refuseUnless } from '../../crdts/bytes.ts';
 import { readTableChanges, writeTableChanges } from '../protocol/agreement-codec.ts';
-import { TABLE_BYTES_MAX } from '../protocol/agreement.ts';
+import { CHANGES_MAX, TABLE_BYTES_MAX } from '../protocol/agreement.ts';
 import type { RowChange, TableChanges } from '../protocol/agreement.ts';
 import { hex } from '../protocol/terms.ts';
 import type { AgreementEffect, MachineOptions } from './contract.ts';
@@ -66,10 +66,14 @@ export class Voter {
   readonly #slackBytes: number;
   #recent: Step[] = [];
   #recentBytes = 0;
+  /** The encoded table, until the next step. A founding needs it for the disk and for every member. */
+  #whole: Uint8Array | null = null;
   /** The bytes on disk after the last whole copy. Infinity if the next write must be one. */
   #appendedBytes = Infinity;
   #written = 0;
   #synced = 0;
+  /** The sizes of the writes after `#synced`. */
+  readonly #unsynced: number[] = [];
   #held: { readonly number: number; readonly action: () => void }[] = [];
 
   /** Throws `Malformed` if the stored state cannot be read. */
@@ -97,6 +101,10 @@ export class Voter {
     return Math.max(this.#written - this.#synced, this.#held.length);
   }
 
+  get unsyncedBytes(): number {
+    return this.#unsynced.reduce((sum, bytes) => sum + bytes, 0);
+  }
+
   /** Returns false if it has promised a higher ballot. */
   promise(ballot: Ballot): boolean {
     const order = compareBallots(ballot, this.promised);
@@ -115,7 +123,9 @@ export class Voter {
     // ⚑ agreed-base
     if (base !== null && compareStamps(base, this.stamp) !== 0) return 'behind';
     const decoded = decodeSteps(head, steps);
-    if (base === null) this.#replaceTable(new Table(this.#options.limits));
+    const table = base === null ? new Table(this.#options.limits) : this.table;
+    refuseUnless(table.canHold(decoded), 'a step beyond the limits of the agreement table');
+    if (base === null) this.#replaceTable(table);
     this.#apply(head, steps, decoded);
     if (base === null) this.#writeWhole(steps);
     else this.#append({ type: 'steps', head, steps });
@@ -128,6 +138,7 @@ export class Voter {
     const base = this.stamp;
     this.#remember({ base, from: base.revision, bytes, rows: changes.rows });
     this.head = head;
+    this.#whole = null;
     this.#append({ type: 'steps', head, steps: [bytes] });
   }
 
@@ -155,6 +166,7 @@ export class Voter {
   }
 
   persisted(number: number): void {
+    this.#unsynced.splice(0, number - this.#synced);
     this.#synced = Math.max(this.#synced, number);
     while ((this.#held[0]?.number ?? Infinity) <= this.#synced) this.#held.shift()!.action();
   }
@@ -168,7 +180,7 @@ export class Voter {
   stepsSince(base: Stamp | null): Pick<messages.MessageOf<'accept'>, 'base' | 'steps'> {
     const first =
       base === null ? -1 : this.#recent.findLastIndex((step) => step.base && !compareStamps(step.base, base));
-    if (first < 0) return { base: null, steps: [encode(tableChanges, this.table.whole())] };
+    if (first < 0) return { base: null, steps: [(this.#whole ??= encode(tableChanges, this.table.whole()))] };
     return { base, steps: this.#recent.slice(first).map(({ bytes }) => bytes) };
   }
 
@@ -187,6 +199,7 @@ export class Voter {
   #replaceTable(table: Table): void {
     this.table = table;
     this.head = null;
+    this.#whole = null;
     this.#recent = [];
     this.#recentBytes = 0;
   }
@@ -198,6 +211,7 @@ export class Voter {
       this.table.apply(changes);
     }
     this.head = head;
+    this.#whole = null;
     this.promised = ballotOf(head.stamp);
   }
 
@@ -212,7 +226,7 @@ export class Voter {
     if (this.#appendedBytes > 2 * this.table.rows.bytes + this.#slackBytes) return this.#writeWhole();
     const bytes = encode(record, added);
     this.#appendedBytes += bytes.length;
-    this.writes.push({ type: 'persist', number: ++this.#written, bytes, isWhole: false });
+    this.#write(bytes, false);
   }
 
   /** `steps` lead from an empty table to this one. */
@@ -221,12 +235,22 @@ export class Voter {
     if (this.head !== null) whole.push({ type: 'steps', head: this.head, steps });
     whole.push({ type: 'promise', ballot: this.promised });
     this.#appendedBytes = 0;
-    this.writes.push({ type: 'persist', number: ++this.#written, bytes: encode(records, whole), isWhole: true });
+    this.#write(encode(records, whole), true);
+  }
+
+  #write(bytes: Uint8Array, isWhole: boolean): void {
+    this.#unsynced.push(bytes.length);
+    this.writes.push({ type: 'persist', number: ++this.#written, bytes, isWhole });
   }
 }
 
 function decodeSteps({ stamp }: Head, steps: readonly Uint8Array[]): TableChanges[] {
-  const decoded = steps.map((bytes) => decode(tableChanges, bytes));
+  let left = CHANGES_MAX;
+  const decoded = steps.map((bytes) => {
+    const changes = decode({ ...tableChanges, read: (reader) => readTableChanges(reader, left) }, bytes);
+    left -= changes.rows.length + changes.outcomes.length;
+    return changes;
+  });
   refuseUnless(decoded.at(-1)!.revision === stamp.revision, 'the revision of a step');
   return decoded;
 }

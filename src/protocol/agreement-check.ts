@@ -8,9 +8,13 @@ export const ROW_KINDS: readonly RowKind[] = ['key', 'lease', 'job'];
 
 /** NUL separates a queue from a job id in stored keys, and UTF-8 cannot hold a lone surrogate. */
 const FORBIDDEN = /[\0\p{Cs}]/u;
-const NOT_ASCII = /\P{ASCII}/u;
 
-export const utf8Length = (text: string): number => (NOT_ASCII.test(text) ? encodeUtf8(text).length : text.length);
+export function isAscii(text: string): boolean {
+  for (let i = 0; i < text.length; i++) if (text.charCodeAt(i) > 0x7f) return false;
+  return true;
+}
+
+export const utf8Length = (text: string): number => (isAscii(text) ? text.length : encodeUtf8(text).length);
 
 export const isRequestId = (id: unknown): id is string => typeof id === 'string' && /^[0-9a-f]{32}$/.test(id);
 

@@ -5,8 +5,8 @@
  */
 import { decodeUtf8, encodeUtf8, malformed, refuseUnless } from '../../crdts/bytes.ts';
 import type { Reader, Writer } from '../../crdts/bytes.ts';
-import { checkOperation, isNameText, isRequestId, ROW_KINDS } from './agreement-check.ts';
-import { ATTEMPTS_MAX, TTL_MS_MAX, VALUE_BYTES_MAX } from './agreement.ts';
+import { checkOperation, isAscii, isNameText, isRequestId, ROW_KINDS } from './agreement-check.ts';
+import { ATTEMPTS_MAX, CHANGES_MAX, NAME_BYTES_MAX, TTL_MS_MAX, VALUE_BYTES_MAX } from './agreement.ts';
 import type {
   AgreedRow,
   AgreementRequest,
@@ -29,6 +29,8 @@ const TYPES = 'read put acquire renew release enqueue claim extend ack nack requ
 /** The most UTF-16 units of a message in an answer. Longer ones are cut. */
 const MESSAGE_CHARS_MAX = 2000;
 const ID_BYTES = 16;
+/** Up to this length, copying byte by byte is faster than creating a view to copy from. */
+const SHORT_BYTES_MAX = 32;
 const HEX = Array.from({ length: 256 }, (_, byte) => byte.toString(16).padStart(2, '0'));
 
 function readOneOf<T>(reader: Reader, choices: readonly T[]): T {
@@ -40,11 +42,18 @@ function readOneOf<T>(reader: Reader, choices: readonly T[]): T {
 export const readFlag = (reader: Reader): boolean => readOneOf(reader, [false, true]);
 export const readKind = (reader: Reader): RowKind => readOneOf(reader, ROW_KINDS);
 export const writeKind = (writer: Writer, kind: RowKind): void => writer.byte(ROW_KINDS.indexOf(kind));
-export const writeText = (writer: Writer, text: string): void => writer.blob(encodeUtf8(text));
+export const writeText = (writer: Writer, text: string): void =>
+  isAscii(text) ? writer.byteStringBlob(text) : writer.blob(encodeUtf8(text));
 
 /** Reads a name, a prefix, an owner or an error text. */
 export function readText(reader: Reader): string {
-  const text = decodeUtf8(reader.blob());
+  const length = readUpTo(reader, NAME_BYTES_MAX);
+  // Most names are ASCII, and reading them this way allocates only the string.
+  let text = reader.byteString(length);
+  if (!isAscii(text)) {
+    reader.at -= length;
+    text = decodeUtf8(reader.bytes(length));
+  }
   refuseUnless(isNameText(text), 'an agreed name');
   return text;
 }
@@ -69,23 +78,31 @@ function readUpTo(reader: Reader, max: number): number {
 
 /** Each value gets its own memory. A row can outlive its neighbors in a shared slab, and would retain all of it. */
 function readValue(reader: Reader): Uint8Array {
-  return new Uint8Array(reader.bytes(readUpTo(reader, VALUE_BYTES_MAX)));
+  const length = readUpTo(reader, VALUE_BYTES_MAX);
+  if (length > SHORT_BYTES_MAX) return new Uint8Array(reader.bytes(length));
+  const value = new Uint8Array(length);
+  for (let i = 0; i < length; i++) value[i] = reader.byte();
+  return value;
 }
 
 function writeId(writer: Writer, id: string): void {
   for (let at = 0; at < 2 * ID_BYTES; at += 2) writer.byte(Number.parseInt(id.slice(at, at + 2), 16));
 }
 
-const readId = (reader: Reader): string => Array.from(reader.bytes(ID_BYTES), (byte) => HEX[byte]).join('');
+function readId(reader: Reader): string {
+  const digits: string[] = [];
+  while (digits.length < ID_BYTES) digits.push(HEX[reader.byte()]!);
+  return digits.join('');
+}
 
 export function writeList<T>(writer: Writer, items: readonly T[], write: (writer: Writer, item: T) => void): void {
   writer.varint(items.length);
   for (const item of items) write(writer, item);
 }
 
-export function readList<T>(reader: Reader, read: (reader: Reader) => T): T[] {
+export function readList<T>(reader: Reader, read: (reader: Reader) => T, max = Infinity): T[] {
   const items: T[] = [];
-  for (let left = readUpTo(reader, reader.left); left > 0; left--) items.push(read(reader));
+  for (let left = readUpTo(reader, Math.min(reader.left, max)); left > 0; left--) items.push(read(reader));
   return items;
 }
 
@@ -174,11 +191,12 @@ export function writeTableChanges(writer: Writer, changes: TableChanges): void {
   writeList(writer, changes.outcomes, writeRemembered);
 }
 
-export function readTableChanges(reader: Reader): TableChanges {
+/** `max` limits the rows and outcomes together, because each takes far more memory than its encoding. */
+export function readTableChanges(reader: Reader, max = CHANGES_MAX): TableChanges {
   const revision = reader.varint();
   const floor = readUpTo(reader, revision);
-  const rows = readList(reader, readRowChange);
-  const outcomes = readList(reader, readRemembered);
+  const rows = readList(reader, readRowChange, max);
+  const outcomes = readList(reader, readRemembered, max - rows.length);
   const isInOrder = outcomes.every((outcome, i) => outcome.revision > (outcomes[i - 1]?.revision ?? floor));
   refuseUnless(isInOrder && (outcomes.at(-1)?.revision ?? 0) <= revision, 'remembered outcomes');
   return { revision, floor, rows, outcomes };

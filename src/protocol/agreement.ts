@@ -9,6 +9,8 @@
 export const VOTERS_MAX = 5;
 /** A full table refuses new data, but allows renewals, claims and deletes. */
 export const TABLE_BYTES_MAX = 8 * 2 ** 20;
+/** The most row changes and outcomes in one message. A full table has at most 140,000, and 2 MiB of steps 230,000. */
+export const CHANGES_MAX = 2 ** 18;
 export const VALUE_BYTES_MAX = 16 * 1024;
 /** In UTF-8, for names, job ids, owners and error texts. */
 export const NAME_BYTES_MAX = 512;

@@ -64,7 +64,7 @@ export class Cluster {
   }
 
   /** Starts a process with a copy of what `from` has on its disk, and links it to the other members. */
-  start(node: string, from: Partial<Pick<Process, 'stored' | 'view'>> = {}): Process {
+  start(node: string, from: Partial<Pick<Process, 'stored' | 'view'>> = {}, limits = this.#limits): Process {
     const stored = [...(from.stored ?? [])];
     const view = { head: from.view?.head ?? null, rows: new Map(from.view?.rows) };
     const machine = new Agreement({
@@ -75,7 +75,7 @@ export class Cluster {
       random: () => this.#random.next(),
       randomBytes: (count) => Uint8Array.from({ length: count }, () => this.#random.next() * 256),
       now: this.now,
-      limits: this.#limits ?? {},
+      limits: limits ?? {},
     });
     const process = { node, machine, stored, unsynced: [], view, isPaused: false, isDiskStuck: false };
     for (const other of this.processes) if (other.node !== node) this.link(process, other);

@@ -1,8 +1,13 @@
 import { describe, expect, it } from 'vitest';
+import { Writer } from '../../crdts/bytes.ts';
 import { Agreement } from '../../src/agreement/agreement.ts';
 import { Lane } from '../../src/agreement/lane.ts';
+import { SortedList } from '../../src/agreement/sorted-list.ts';
 import { Timers } from '../../src/agreement/timers.ts';
-import type { LeaseRow } from '../../src/protocol/agreement.ts';
+import { Voter } from '../../src/agreement/voter.ts';
+import { writeTableChanges } from '../../src/protocol/agreement-codec.ts';
+import { CHANGES_MAX } from '../../src/protocol/agreement.ts';
+import type { LeaseRow, RowChange, TableChanges } from '../../src/protocol/agreement.ts';
 import { Random } from '../../src/testing/random.ts';
 import { Cluster } from './machine-cluster.ts';
 
@@ -55,6 +60,93 @@ describe('timers', () => {
       }
       expect(timers.dueMs).toBe(Math.min(...expected.values()));
     }
+  });
+});
+
+describe('sorted list', () => {
+  it('matches a set while it grows over several chunks and shrinks again', () => {
+    const random = new Random(4);
+    const list = new SortedList<number, number>((a, b) => a - b);
+    const expected = new Set<number>();
+    for (const share of [0.9, 0.5, 0]) {
+      const wrong = Array.from({ length: 12_000 }, (_, i) => (i < 1500 ? i : random.int(2500))).filter((id) => {
+        const before = expected.delete(id) ? id : null;
+        if (random.chance(share)) expected.add(id);
+        return list.get(id) !== before || list.set(id, expected.has(id) ? id : null) !== before;
+      });
+      const sorted = [...expected].toSorted((a, b) => a - b);
+      expect([wrong, list.all(), [...list.from(700)]]).toEqual([[], sorted, sorted.filter((id) => id >= 700)]);
+    }
+  });
+});
+
+describe('a leader that exceeds the limits', () => {
+  const key = (name: string, bytes: number | null): RowChange => ({
+    kind: 'key',
+    name,
+    row: bytes === null ? null : { kind: 'key', name, version: 1, value: new Uint8Array(bytes) },
+  });
+  const outcomes = (...revisions: number[]) =>
+    revisions.map((revision) => ({ id: String(revision).padStart(32, '0'), revision, result: 'done' as const }));
+
+  it('cannot overfill a voter by steps or by a whole table, and a refusal changes nothing', () => {
+    const options = { node: 'a', stored: [], view: null, isWan: false, random: () => 0, now: { monoMs: 0, wallMs: 0 } };
+    const limits = { tableBytes: 300, outcomes: 2 };
+    const voter = new Voter({ ...options, randomBytes: (count) => new Uint8Array(count), limits });
+    const { head } = new Voter({
+      ...options,
+      stored: new Cluster('a').init().at('a').stored,
+      randomBytes: (count) => new Uint8Array(count),
+    });
+    const accept = (isWhole: boolean, ...parts: Partial<TableChanges>[]): string => {
+      const revision = voter.stamp.revision + 10;
+      const steps = parts.map((part) => {
+        const writer = new Writer();
+        writeTableChanges(writer, { revision, floor: 0, rows: [], outcomes: [], ...part });
+        return writer.finish();
+      });
+      const base = isWhole ? null : voter.stamp;
+      return voter.accept({ type: 'accept', head: { ...head!, stamp: { ...head!.stamp, revision } }, base, steps });
+    };
+    expect(accept(true, { rows: [key('x', 235)], outcomes: outcomes(1, 2) })).toBe('accepted');
+    const before = [voter.table.whole(), voter.stamp, voter.writes.length];
+    const deletes = { rows: new Array<RowChange>(CHANGES_MAX / 2 + 1).fill(key('y', null)) };
+    for (const excess of [
+      () => accept(false, { rows: [key('x', 236)] }),
+      () => accept(false, { rows: [key('x', null), key('x', null), key('y', 236)] }),
+      () => accept(true, { rows: [key('x', 100)] }, { rows: [key('y', 100)] }),
+      () => accept(false, { outcomes: outcomes(3) }),
+      () => accept(false, { floor: 1, outcomes: outcomes(2) }),
+      () => accept(false, deletes, deletes),
+    ])
+      expect(excess).toThrow(/Malformed/);
+    expect([voter.table.whole(), voter.stamp, voter.writes.length]).toEqual(before);
+    expect(accept(false, { floor: 1, rows: [key('y', 235), key('x', null)], outcomes: outcomes(3) })).toBe('accepted');
+  });
+
+  it('cannot overfill a view by steps or as a whole', () => {
+    const cluster = new Cluster('a').init();
+    const small = cluster.start('b', {}, { tableBytes: 300 });
+    cluster.pass(100);
+    for (const name of 'xy')
+      cluster.ask(cluster.at('a'), { type: 'put', name, version: 0, value: new Uint8Array(200) });
+    const late = cluster.start('c', {}, { tableBytes: 300 });
+    cluster.cut(small, late);
+    cluster.pass(100);
+    expect([cluster.closes, small.view.rows.size, late.view.rows.size]).toEqual([['Malformed', 'Malformed'], 1, 0]);
+  });
+
+  it('leaves a full table usable on every voter', () => {
+    const cluster = new Cluster('abc', 1, { tableBytes: 66 }).init();
+    const { leader } = cluster;
+    const job = { name: 'q', job: 'j' };
+    cluster.ask(leader, { type: 'enqueue', ...job, value: new Uint8Array(0), delayMs: 0, attemptsMax: 9 });
+    const claim = { type: 'claim', name: 'q', owner: 'a long name', ttlMs: 100 } as const;
+    expect(cluster.ask(leader, claim)).toMatchObject({ isDone: true });
+    cluster.pass(200);
+    expect(cluster.ask(leader, claim)).toMatchObject({ isDone: true });
+    expect(cluster.ask(leader, { type: 'discard', ...job })).toMatchObject({ isDone: true });
+    expect(cluster.closes).toEqual([]);
   });
 });
 

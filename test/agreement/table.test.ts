@@ -213,9 +213,9 @@ test('a recovery changes every version, ends renewals and forgets outcomes', () 
   const table = new Table();
   const run = callerOf(table);
   const [token, version] = [run(acquire).revision, run(put('k')).revision];
-  const voter = transfer(table.takeChanges(), new Table(), 300);
   table.renumber(2 ** 40);
-  expect(transfer(table.takeChanges(), voter, 300).whole()).toEqual(table.whole());
+  expect(table.rows.all().map((row) => row.version)).toEqual([2 ** 40, 2 ** 40]);
+  expect(transfer(table.whole(), new Table(), 300).whole()).toEqual(table.whole());
   expect(run(put('k'), 2, 1).type).toBe('forgotten');
   expect(run({ type: 'renew', name: 'l', token }).isDone).toBe(false);
   expect(run({ type: 'put', name: 'k', version, value: null }).isDone).toBe(false);

@@ -61,7 +61,7 @@ export const AGREEMENT_MUTANTS: readonly AgreementMutant[] = [
   ]),
   mutant('init', 'two-inits', ['agreement/founding-plan', '[everyone, {', '[{ voters, isFounding: true }, {']),
   mutant('epoch', 'minority-recovers', ['agreement/leader', 'this.ballot.epoch * EPOCH_REVISIONS', 'table.revision']),
-  mutant('renumber', 'minority-recovers', ['agreement/table', 'this.#change(row, renumbered(row, revision))', '']),
+  mutant('renumber', 'minority-recovers', ['agreement/table', 'this.#set(row, renumbered(row, revision))', '']),
   mutant('version', 'retries', [
     'agreement/table-operations',
     "kind: 'key', name, version: revision",
