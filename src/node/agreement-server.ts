@@ -39,7 +39,14 @@ export class AgreementServer {
   constructor(node: Node, gateway: Gateway, key: ClusterKey | null, logger: Logger) {
     const { engine } = node.subject();
     const usage = { request: 0, wait: 0, watch: 0, watchedBytes: 0 };
-    this.#parts = { node, gateway, logger, usage, refusalOf: (grant) => this.#refusalOf(grant) };
+    this.#parts = {
+      node,
+      gateway,
+      logger,
+      usage,
+      nowMs: () => performance.now(),
+      refusalOf: (grant) => this.#refusalOf(grant),
+    };
     this.#isRevoked = (_, token) => isRevoked(engine, token);
     this.#listener =
       key &&

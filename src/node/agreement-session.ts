@@ -47,6 +47,8 @@ export interface SessionParts {
   readonly node: { readonly id: string };
   readonly gateway: Gateway;
   readonly logger: Logger;
+  /** Monotonic time. */
+  readonly nowMs: () => number;
   /** Shared by all connections. */
   readonly usage: Usage;
   readonly refusalOf: (grant: Grant) => HearsayError | undefined;
@@ -71,7 +73,7 @@ export class AgreementSession {
   /** The reply that each call waits to send, oldest first. */
   readonly #unsent = new Map<Call, { readonly reply: Reply; readonly sent: () => void }>();
   #unconfirmedBytes = 0;
-  #heardMs = performance.now();
+  #heardMs: number;
   #sentMs = 0;
   #isClosed = false;
 
@@ -80,6 +82,7 @@ export class AgreementSession {
     this.#grant = grant;
     this.#parts = parts;
     this.#closed = closed;
+    this.#heardMs = parts.nowMs();
     this.#scope = grant?.user === undefined ? `token ${grant?.id ?? ''}` : `user ${grant.user}`;
     connection.onClose = (code, reason) => this.close(code, reason);
     connection.onMessage = (bytes) => {
@@ -89,7 +92,7 @@ export class AgreementSession {
       } catch {
         return this.close('Malformed', 'Not an agreement message.');
       }
-      this.#heardMs = performance.now();
+      this.#heardMs = this.#parts.nowMs();
       this.#receive(message);
     };
     connection.send(encodeMemberMessage({ type: 'hello', node: parts.node.id, scope: this.#scope }));
@@ -97,7 +100,7 @@ export class AgreementSession {
 
   /** Closes the connection if its token has ended, or the leaf is silent or does not read. */
   check(): void {
-    const nowMs = performance.now();
+    const nowMs = this.#parts.nowMs();
     if (nowMs - this.#heardMs > SILENCE_MS) this.close('Silence', 'No agreement message arrived.');
     else if (this.#unsent.size > 0 && nowMs - this.#sentMs > STALL_MS) this.close('TooSlow', 'The leaf does not read.');
     else this.#closeIfEnded();
@@ -248,7 +251,7 @@ export class AgreementSession {
   #send(id: number, reply: Reply): void {
     const bytes = encodeMemberMessage({ ...reply, id });
     this.#unconfirmedBytes += bytes.length;
-    this.#sentMs = performance.now();
+    this.#sentMs = this.#parts.nowMs();
     this.#connection.send(bytes);
   }
 }

@@ -10,6 +10,7 @@ import { AGREEMENT_QUERY, type LeafCall, OPEN_MAX } from '../../src/protocol/agr
 import type { KeyRow, Outcome } from '../../src/protocol/agreement.ts';
 import { LEAF_VIEW } from '../../src/store/leaf-agreement.ts';
 import type { ObserverSlot } from '../../src/store/observer.ts';
+import { processTimers } from '../../src/system/timers.ts';
 import { sealedDial } from '../../src/transport/seal.ts';
 import { syncUrl } from '../../src/transport/sync-url.ts';
 import { dialWebSocket } from '../../src/transport/ws.ts';
@@ -100,7 +101,16 @@ async function connect(member: Store, prefix: string) {
   const url = syncUrl(member.address as string);
   const channel = await new Promise<Channel>((resolve, closed) => {
     const greeted = (): void => resolve(made);
-    const made = new Channel({ node: member.status().node, url, dial, tokenId: 1, patience: 60, greeted, closed });
+    const made = new Channel({
+      node: member.status().node,
+      url,
+      dial,
+      tokenId: 1,
+      patience: 60,
+      timers: processTimers,
+      greeted,
+      closed,
+    });
   });
   later(() => channel.close(null));
   return (call: LeafCall) => new Promise((resolve) => channel.start(call, resolve));

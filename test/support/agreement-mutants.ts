@@ -3,6 +3,7 @@
  * notice within `RUNS_MAX` seeds of the named profile. Many seeds notice, so a change of timing does not lose a mutant.
  */
 import { readFileSync } from 'node:fs';
+import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { compileFunction } from 'node:vm';
@@ -95,6 +96,8 @@ export const AGREEMENT_MUTANTS: readonly AgreementMutant[] = [
     ['agreement/view-feed', '?? 0) >= view.revision', '?? 0) === view.revision'],
   ),
   mutant('dead', 'sleeping-holders', ['agreement/table-operations', 'job.attempts >= job.attemptsMax', 'false']),
+  mutant('epoch', 'recovery-above', ['agreement/founding-plan', 'Math.floor(above / EPOCH_REVISIONS) + 1', '0']),
+  mutant('back', 'lagging-member', ['coordination/leaf/views', 'if (viewed.revision < (', 'if (false && (']),
 ];
 
 const root = fileURLToPath(new URL('../..', import.meta.url));
@@ -127,7 +130,7 @@ export async function loadMutant(mutated: AgreementMutant): Promise<typeof simul
       {
         name: 'mutant',
         setup: (bundler) =>
-          bundler.onLoad({ filter: /(agreement|coordination).[a-z-]+\.ts$/ }, ({ path }) => {
+          bundler.onLoad({ filter: /(agreement|coordination|leaf).[a-z-]+\.ts$/ }, ({ path }) => {
             const contents = sources.get(path);
             return contents === undefined ? undefined : { contents, loader: 'ts' };
           }),
@@ -135,6 +138,9 @@ export async function loadMutant(mutated: AgreementMutant): Promise<typeof simul
     ],
   });
   const module = { exports: {} };
-  compileFunction(`'use strict';${outputFiles[0]?.text}`, ['module'])(module);
+  compileFunction(`'use strict';${outputFiles[0]?.text}`, ['module', 'require'])(
+    module,
+    createRequire(import.meta.url),
+  );
   return module.exports as typeof simulation;
 }

@@ -26,10 +26,12 @@ async function passing(profile: string, count: number, seed = SEED * 1_000): Pro
 
 test('every invariant holds under random faults', { timeout }, async () => {
   const counts = new Map([
-    ...(await passing('storm', runs(isThorough ? 20 : 4))),
-    ...(await passing('mixed', runs(isThorough ? 12 : 2))),
+    ...(await passing('storm', runs(isThorough ? 20 : 3))),
+    ...(await passing('mixed', runs(isThorough ? 8 : 1))),
+    ...(await passing('leaves', runs(1))),
+    ...(await passing('wan', runs(1))),
   ]);
-  const reached = ['histories checked', 'key calls: done'];
+  const reached = ['histories checked', 'key calls: done', 'leaf views checked', 'leaf views compared with the table'];
   if (isThorough) {
     reached.push(...FAULTS.map((fault) => `fault: ${fault}`), 'competing foundings', 'unsynced writes lost');
     reached.push('answers: forgotten', 'answers: lost', 'key calls: unknown', 'key calls: refused', 'dead letters');
@@ -38,7 +40,7 @@ test('every invariant holds under random faults', { timeout }, async () => {
   expect(reached.filter((name) => !counts.has(name))).toEqual([]);
 });
 
-test.each(AGREEMENT_PROFILES.filter((profile) => !/mixed|storm/.test(profile)))(
+test.each(AGREEMENT_PROFILES.filter((profile) => !/^(mixed|storm|leaves|wan)$/.test(profile)))(
   'scenario %s',
   { timeout },
   async (profile) => {
@@ -46,9 +48,9 @@ test.each(AGREEMENT_PROFILES.filter((profile) => !/mixed|storm/.test(profile)))(
   },
 );
 
-test('a seed gives the same run each time', async () => {
-  const { counts } = await simulateAgreement({ seed: SEED, runs: 1, profile: 'retries' });
-  expect(await passing('retries', 1, SEED)).toEqual(counts);
+test.each(['retries', 'lagging-member'])('a seed gives the same run of %s each time', async (profile) => {
+  const { counts } = await simulateAgreement({ seed: SEED, runs: 1, profile });
+  expect(await passing(profile, 1, SEED)).toEqual(counts);
 });
 
 describe('a rule that is left out is noticed', () => {

@@ -13,6 +13,7 @@ import {
   OPEN_MAX,
 } from '../../protocol/agreement-leaf.ts';
 import type { LeafCall, LeafMessage, MemberMessage, Reply } from '../../protocol/agreement-leaf.ts';
+import type { Timers } from '../../system/timers.ts';
 import type { Connection, Dial, DialOnce } from '../../transport/contract.ts';
 
 export const TICK_MS = 500;
@@ -32,6 +33,7 @@ export interface ChannelParts {
   readonly tokenId: unknown;
   /** How many ticks the member has to answer a dial or a ping. */
   readonly patience: number;
+  readonly timers: Timers;
   readonly greeted: () => void;
   /** `error` is null if the channel was no longer needed. */
   readonly closed: (error: HearsayError | null) => void;
@@ -57,7 +59,7 @@ export class Channel {
   readonly #parts: ChannelParts;
   readonly #unsent = new Map<number, Call>();
   readonly #sent = new Map<number, Call>();
-  readonly #timer = setInterval(() => this.#tick(), TICK_MS);
+  #timer: unknown;
   #dial: Dial | undefined;
   #connection: Connection | undefined;
   #failure: HearsayError | undefined;
@@ -75,6 +77,7 @@ export class Channel {
   constructor(parts: ChannelParts) {
     this.#parts = parts;
     this.tokenId = parts.tokenId;
+    this.#tickLater();
     const failed = ({ code, message }: Error & { code?: unknown }): void =>
       this.#fail(typeof code === 'string' ? code : 'DialFailed', message);
     const url = `${parts.url}${parts.url.includes('?') ? '&' : '?'}${AGREEMENT_QUERY}`;
@@ -119,7 +122,7 @@ export class Channel {
     if (this.#failure !== undefined) return;
     const error = cause ?? new HearsayError('Closing', 'The connection to the member was replaced.');
     this.#failure = error;
-    clearInterval(this.#timer);
+    this.#parts.timers.clearTimeout(this.#timer);
     this.#dial?.cancel();
     this.#connection?.close('Closing', 'The agreement connection is not needed.');
     this.#parts.closed(cause);
@@ -197,21 +200,26 @@ export class Channel {
 
   #send(id: number, call: Call): void {
     this.#sent.set(id, call);
-    this.#saidMs = performance.now();
+    this.#saidMs = this.#parts.timers.now();
     this.#connection?.send(call.bytes);
   }
 
   #say(message: LeafMessage): void {
-    this.#saidMs = performance.now();
+    this.#saidMs = this.#parts.timers.now();
     this.#connection?.send(encodeLeafMessage(message));
   }
 
+  #tickLater(): void {
+    this.#timer = this.#parts.timers.setTimeout(() => this.#tick(), TICK_MS);
+  }
+
   #tick(): void {
+    this.#tickLater();
     if (this.#askedTicks !== null) {
       if (++this.#askedTicks >= this.#parts.patience) this.#fail('Timeout', 'The member does not answer.');
     } else if (this.#sent.size === 0) {
       if (++this.#idleTicks >= IDLE_TICKS) this.close(null);
-    } else if (this.#requestCount > 0 || performance.now() - this.#saidMs >= QUIET_MS) {
+    } else if (this.#requestCount > 0 || this.#parts.timers.now() - this.#saidMs >= QUIET_MS) {
       this.#askedTicks = 0;
       this.#say({ type: 'ping' });
     }

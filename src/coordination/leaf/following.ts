@@ -9,10 +9,12 @@ import type { Members } from './members.ts';
 import { Changes } from './waiting.ts';
 
 const RETRY_MS = 1_000;
+/** The pause before a member that lags is asked again doubles up to this. */
+const LAG_MS_MAX = 16_000;
 
 export class Following {
   /** Notified when rows have arrived, and when `error` is set. */
-  readonly changes = new Changes();
+  readonly changes: Changes;
   /** The calls that use the range. */
   userCount = 0;
   usedMs = 0;
@@ -22,9 +24,12 @@ export class Following {
   error: unknown;
   readonly #stopped = new AbortController();
   readonly #range: RowRange;
-  readonly #changed: (viewed: ViewedRows) => void;
+  /** Returns false if the leaf keeps newer rows instead. */
+  readonly #changed: (viewed: ViewedRows) => boolean;
+  #lagMs = RETRY_MS;
 
-  constructor(range: RowRange, members: Members, changed: (viewed: ViewedRows) => void) {
+  constructor(range: RowRange, members: Members, changed: (viewed: ViewedRows) => boolean) {
+    this.changes = new Changes(members.timers);
     this.#range = range;
     this.#changed = changed;
     this.#run(members).catch((error: unknown) => {
@@ -43,7 +48,7 @@ export class Following {
       let channel: Channel | null = null;
       try {
         channel = await members.channel(signal, Infinity);
-        await this.#follow(channel!);
+        await this.#follow(channel!, members);
       } catch (error) {
         // A watch outlasts a sign-in, and a member that has no view yet.
         if (!isTokenError(error) && !hasCode(error, ['TokenRequired', 'NoMajority'])) throw error;
@@ -53,27 +58,37 @@ export class Following {
     }
   }
 
-  /** Resolves when the connection ends, or the following stops. */
-  #follow(channel: Channel): Promise<void> {
+  /** Resolves when the connection ends, the following stops, or the watch has to start again. */
+  #follow(channel: Channel, members: Members): Promise<void> {
     const { signal } = this.#stopped;
     const rows = new Rows();
+    let lagTimer: unknown;
     return new Promise((resolve, reject) => {
       signal.throwIfAborted();
       const end = (error?: HearsayError): void => {
+        members.timers.clearTimeout(lagTimer);
         cancel();
         if (error === undefined) resolve();
         else reject(error);
       };
+      // A member that lags sends nothing when it catches up, if the leaf's newer rows were deleted meanwhile.
+      const askAgain = (): void => {
+        this.#lagMs = Math.min(2 * this.#lagMs, LAG_MS_MAX);
+        end();
+        members.answered(channel, false);
+      };
       const cancel = channel.start({ type: 'watch', range: this.#range }, (reply) => {
         if (reply.type === 'failed') return end(new HearsayError(reply.code, reply.message));
         if (reply.type !== 'rows') return end();
+        members.timers.clearTimeout(lagTimer);
         rows.apply(reply.changes);
         // New rows can arrive before the deletes that made room for them.
         if (rows.bytes > 2 * TABLE_BYTES_MAX)
           return end(new HearsayError('Malformed', 'The member sent too many rows.'));
         if (!reply.isLast) return;
         this.hasArrived = true;
-        this.#changed({ revision: reply.revision, rows: rows.all() });
+        if (this.#changed({ revision: reply.revision, rows: rows.all() })) this.#lagMs = RETRY_MS;
+        else lagTimer = members.timers.setTimeout(askAgain, this.#lagMs);
         this.changes.notify();
       });
       signal.onabort = () => end();

@@ -7,8 +7,8 @@ import { OPEN_MAX } from '../../protocol/agreement-leaf.ts';
 import type { LeafCall, Reply } from '../../protocol/agreement-leaf.ts';
 import type { AgreementRequest, Answer, RowKind, RowRange, ViewedRows } from '../../protocol/agreement.ts';
 import { unhex } from '../../protocol/terms.ts';
-import { idle } from '../../system/timers.ts';
-import type { Timer } from '../../system/timers.ts';
+import { idleTimers, processTimers } from '../../system/timers.ts';
+import type { Timers } from '../../system/timers.ts';
 import type { DialOnce } from '../../transport/contract.ts';
 import type { SealSelf } from '../../transport/seal-dialer.ts';
 import type { Gateway } from '../gateway.ts';
@@ -43,12 +43,15 @@ export interface LeafParts {
   readonly finish: () => Promise<void> | undefined;
   /** Null keeps the view in memory. */
   readonly storage: ViewStorage | null;
+  /** The simulator's virtual time. */
+  readonly timers?: Timers;
 }
 
 export class LeafGateway implements Gateway {
   readonly #members: Members;
   readonly #views: Views;
   readonly #finish: LeafParts['finish'];
+  readonly #timers: Timers;
   /** By range key, least recently used first. */
   readonly #followings = new Map<string, Following>();
   /** For each request that may have been executed, the scope in which it was first sent. */
@@ -57,15 +60,17 @@ export class LeafGateway implements Gateway {
   #requestCount = 0;
   #rights: string | undefined;
   #loaded: Promise<void> | undefined;
-  #sweeper: Timer | undefined;
+  #sweeper: unknown;
   #closed: HearsayError | undefined;
 
-  constructor({ store, dial, finish, storage }: LeafParts) {
+  constructor({ store, dial, finish, storage, timers }: LeafParts) {
+    this.#timers = timers ?? idleTimers;
     this.#finish = finish;
-    this.#views = new Views(storage, (key) => this.#followings.has(key));
+    this.#views = new Views(storage, (key) => this.#followings.has(key), this.#timers);
     this.#members = new Members(
       () => store.status(),
       ({ node, cluster }) => dial(() => ({ node: unhex(node), cluster: unhex(cluster ?? '') })),
+      timers ?? processTimers,
     );
     store.on('status', (status) => this.#update(status));
     store.on('closing', () => this.#close());
@@ -74,7 +79,7 @@ export class LeafGateway implements Gateway {
 
   async since(signal: AbortSignal): Promise<number> {
     this.#check(signal);
-    if (performance.now() - this.#recent.ms < RECENT_MS) return this.#recent.revision;
+    if (this.#timers.now() - this.#recent.ms < RECENT_MS) return this.#recent.revision;
     const channel = await this.#members.channel(signal, CONNECT_MS);
     if (channel === null) throw new HearsayError('NoMajority', this.#members.reason);
     const reply = await this.#call(channel, { type: 'since' }, signal);
@@ -165,7 +170,7 @@ export class LeafGateway implements Gateway {
     this.#views.close();
     const end = (): void => {
       this.#closed ??= new HearsayError('StorageClosed', 'The store is closed. Open it again.');
-      clearInterval(this.#sweeper);
+      this.#timers.clearTimeout(this.#sweeper);
       this.#members.close(this.#closed);
       this.#notify();
     };
@@ -174,7 +179,7 @@ export class LeafGateway implements Gateway {
   }
 
   #learn(revision: number): number {
-    this.#recent = { revision, ms: performance.now() };
+    this.#recent = { revision, ms: this.#timers.now() };
     return revision;
   }
 
@@ -243,7 +248,7 @@ export class LeafGateway implements Gateway {
 
   #release(following: Following): void {
     following.userCount--;
-    following.usedMs = performance.now();
+    following.usedMs = this.#timers.now();
   }
 
   #follow(range: RowRange): Following {
@@ -252,14 +257,24 @@ export class LeafGateway implements Gateway {
       const text = `A leaf can watch or read at most ${OPEN_MAX.watch} agreed names at once. End some first.`;
       throw new HearsayError('Overloaded', text);
     }
-    this.#sweeper ??= idle(setInterval(() => this.#sweep(LINGER_MS, Infinity), LINGER_MS));
-    return new Following(range, this.#members, (viewed) => this.#views.put(range, viewed));
+    if (this.#sweeper === undefined) this.#sweepLater();
+    return new Following(range, this.#members, (viewed) => {
+      this.#views.put(range, viewed);
+      return changesBetween(this.#views.read(range)?.rows ?? [], viewed.rows).length === 0;
+    });
+  }
+
+  #sweepLater(): void {
+    this.#sweeper = this.#timers.setTimeout(() => {
+      this.#sweep(LINGER_MS, Infinity);
+      this.#sweepLater();
+    }, LINGER_MS);
   }
 
   /** Stops up to `count` followings that have been unused for `ageMs`. */
   #sweep(ageMs: number, count: number): void {
     for (const [key, following] of this.#followings) {
-      if (following.userCount > 0 || performance.now() - following.usedMs < ageMs) continue;
+      if (following.userCount > 0 || this.#timers.now() - following.usedMs < ageMs) continue;
       following.stop();
       this.#followings.delete(key);
       if (--count === 0) return;

@@ -3,6 +3,7 @@
  * store's status: a leaf without a sync link is offline, and dials nobody.
  */
 import { HearsayError, hasCode } from '../../../crdts/error.ts';
+import type { Timers } from '../../system/timers.ts';
 import type { DialOnce } from '../../transport/contract.ts';
 import { Channel, TICK_MS } from './channel.ts';
 import { Changes } from './waiting.ts';
@@ -49,7 +50,8 @@ export const isTokenError = (error: unknown): error is HearsayError =>
 
 export class Members {
   /** Notified when the channel or the store's status changes. */
-  readonly changes = new Changes();
+  readonly changes: Changes;
+  readonly timers: Timers;
   readonly #status: () => LeafStanding;
   readonly #dial: (standing: LeafStanding) => Promise<DialOnce>;
   /** Includes retired channels. */
@@ -57,7 +59,7 @@ export class Members {
   /** The last failure of each current member. */
   readonly #failures = new Map<string, { readonly error: HearsayError; readonly ms: number }>();
   #standing: LeafStanding;
-  #standingMs = performance.now();
+  #standingMs: number;
   #current: { readonly channel: Channel; readonly route: Route } | undefined;
   #lastRoute: Route | undefined;
   #leaderlessMs: number | undefined;
@@ -65,7 +67,10 @@ export class Members {
   #pauseMs = PAUSE_MS_MIN;
   #closed: HearsayError | undefined;
 
-  constructor(status: () => LeafStanding, dial: (standing: LeafStanding) => Promise<DialOnce>) {
+  constructor(status: () => LeafStanding, dial: (standing: LeafStanding) => Promise<DialOnce>, timers: Timers) {
+    this.changes = new Changes(timers);
+    this.timers = timers;
+    this.#standingMs = timers.now();
     this.#status = status;
     this.#dial = dial;
     this.#standing = status();
@@ -83,7 +88,7 @@ export class Members {
 
   update(standing = this.#status()): void {
     this.#standing = standing;
-    this.#standingMs = performance.now();
+    this.#standingMs = this.timers.now();
     // A connection keeps the rights and the expiry of the token that opened it.
     if (this.#current?.channel.tokenId !== standing.signIn?.tokenId) this.#retire();
     for (const node of this.#failures.keys()) {
@@ -97,15 +102,15 @@ export class Members {
    * if the members are too old, or the reason why the token is refused.
    */
   async channel(signal: AbortSignal, ms: number): Promise<Channel | null> {
-    const endMs = performance.now() + ms;
+    const endMs = this.timers.now() + ms;
     for (;;) {
       signal.throwIfAborted();
       if (this.#closed !== undefined) throw this.#closed;
       // The renewal of a token is not an event.
-      if (performance.now() - this.#standingMs > TICK_MS) this.update();
+      if (this.timers.now() - this.#standingMs > TICK_MS) this.update();
       const pauseMs = this.#current === undefined ? this.#connect() : Infinity;
       if (this.#current?.channel.scope !== undefined) return this.#current.channel;
-      const leftMs = endMs - performance.now();
+      const leftMs = endMs - this.timers.now();
       if (leftMs <= 0) return null;
       await this.changes.next(signal, Math.min(leftMs, pauseMs));
     }
@@ -122,7 +127,7 @@ export class Members {
     const current = this.#current;
     if (current?.channel !== channel) return;
     if (hasLeader) return void (this.#leaderlessMs = undefined);
-    const nowMs = performance.now();
+    const nowMs = this.timers.now();
     if (nowMs - (this.#leaderlessMs ??= nowMs) < LEADERLESS_MS || this.#routes().length < 2) return;
     const error = new HearsayError('NoMajority', 'The member knows no leader.');
     this.#failures.set(current.route.node, { error, ms: nowMs });
@@ -155,7 +160,7 @@ export class Members {
     const failedMs = ({ node }: Route): number => this.#failures.get(node)?.ms ?? -BLAME_MS;
     const routes = this.#routes().sort((a, b) => failedMs(a) - failedMs(b));
     const linked = routes.find(({ isLinked }) => isLinked);
-    if (linked === undefined || failedMs(linked) + BLAME_MS <= performance.now()) return linked;
+    if (linked === undefined || failedMs(linked) + BLAME_MS <= this.timers.now()) return linked;
     return this.#lastRoute?.isLinked === false ? linked : routes[0];
   }
 
@@ -171,7 +176,7 @@ export class Members {
     if (route === undefined) return Infinity;
     const failure = this.#failures.get(route.node);
     const isOld = hasCode(failure?.error, ['VersionMismatch']);
-    const leftMs = failure === undefined ? 0 : failure.ms + (isOld ? PAUSE_MS_MAX : this.#pauseMs) - performance.now();
+    const leftMs = failure === undefined ? 0 : failure.ms + (isOld ? PAUSE_MS_MAX : this.#pauseMs) - this.timers.now();
     if (leftMs <= 0) this.#open(route);
     else if (isOld) {
       const text = 'The member does not support agreement. Upgrade every member, then run `hearsay agreement init`.';
@@ -181,17 +186,18 @@ export class Members {
   }
 
   #open(route: Route): void {
-    const openedMs = performance.now();
+    const openedMs = this.timers.now();
     const channel: Channel = new Channel({
       ...route,
       dial: this.#dial(this.#standing),
       tokenId: this.#standing.signIn?.tokenId,
       patience: this.#patience,
+      timers: this.timers,
       greeted: () => this.changes.notify(),
       closed: (error) => {
         this.#channels.delete(channel);
         if (this.#current?.channel === channel) this.#current = undefined;
-        this.#ended(route, error, performance.now() - openedMs);
+        this.#ended(route, error, this.timers.now() - openedMs);
         this.changes.notify();
       },
     });
@@ -208,6 +214,6 @@ export class Members {
     const isSlow = error.code === 'Timeout' && this.#failures.get(node)?.error.code === 'Timeout';
     if (isSlow) this.#patience = Math.min(2 * this.#patience, PATIENCE_MAX);
     this.#pauseMs = Math.min(2 * this.#pauseMs, PAUSE_MS_MAX);
-    this.#failures.set(node, { error, ms: performance.now() });
+    this.#failures.set(node, { error, ms: this.timers.now() });
   }
 }

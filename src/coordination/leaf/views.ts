@@ -10,8 +10,8 @@ import { readList, readRow, writeList, writeRow } from '../../protocol/agreement
 import { readRange, writeRange } from '../../protocol/agreement-leaf.ts';
 import { TABLE_BYTES_MAX } from '../../protocol/agreement.ts';
 import type { AgreedRow, RowRange, ViewedRows } from '../../protocol/agreement.ts';
-import { idle } from '../../system/timers.ts';
-import type { Timer } from '../../system/timers.ts';
+import { idleTimers } from '../../system/timers.ts';
+import type { Timers } from '../../system/timers.ts';
 
 /** Beyond either limit, the ranges with the oldest revisions are dropped, unless they are in use. */
 export const RANGES_MAX = 2_000;
@@ -42,16 +42,18 @@ const overlaps = (a: RowRange, b: RowRange): boolean => contains(a, b) || contai
 export class Views {
   readonly #storage: ViewStorage | null;
   readonly #isInUse: (key: string) => boolean;
+  readonly #timers: Timers;
   /** In the order of their last update. */
   readonly #entries = new Map<string, Entry>();
   readonly #unsaved = new Set<string>();
   /** The readable prefixes. */
   #prefixes: readonly string[] = [''];
   #bytes = 0;
-  #timer: Timer | undefined;
+  #timer: unknown;
   #isClosed = false;
 
-  constructor(storage: ViewStorage | null, isInUse: (key: string) => boolean) {
+  constructor(storage: ViewStorage | null, isInUse: (key: string) => boolean, timers: Timers = idleTimers) {
+    this.#timers = timers;
     this.#storage = storage;
     this.#isInUse = isInUse;
   }
@@ -107,7 +109,7 @@ export class Views {
 
   /** Starts to save what is left. */
   close(): void {
-    clearTimeout(this.#timer);
+    this.#timers.clearTimeout(this.#timer);
     this.#save();
     this.#isClosed = true;
   }
@@ -152,7 +154,7 @@ export class Views {
       this.#timer = undefined;
       this.#saveSoon();
     };
-    this.#timer = idle(setTimeout(again, SAVE_MS));
+    this.#timer = this.#timers.setTimeout(again, SAVE_MS);
   }
 
   #save(): void {

@@ -1,6 +1,13 @@
 /** Lets async code wait until some state has changed. */
+import type { Timers } from '../../system/timers.ts';
+
 export class Changes {
   readonly #waiters = new Set<() => void>();
+  readonly #timers: Timers;
+
+  constructor(timers: Timers) {
+    this.#timers = timers;
+  }
 
   notify(): void {
     for (const wake of this.#waiters) wake();
@@ -11,13 +18,13 @@ export class Changes {
     return new Promise((resolve, reject) => {
       signal.throwIfAborted();
       const wake = (): void => {
-        clearTimeout(timer);
+        this.#timers.clearTimeout(timer);
         this.#waiters.delete(wake);
         signal.removeEventListener('abort', wake);
         if (signal.aborted) reject(signal.reason);
         else resolve();
       };
-      const timer = ms === Infinity ? undefined : setTimeout(wake, ms);
+      const timer = ms === Infinity ? undefined : this.#timers.setTimeout(wake, ms);
       this.#waiters.add(wake);
       signal.addEventListener('abort', wake);
     });
@@ -25,7 +32,7 @@ export class Changes {
 
   /** Waits until `isDone` returns true, but no longer than `ms`. */
   async until(isDone: () => boolean, signal: AbortSignal, ms = Infinity): Promise<void> {
-    const endMs = performance.now() + ms;
-    while (!isDone() && performance.now() < endMs) await this.next(signal, endMs - performance.now());
+    const endMs = this.#timers.now() + ms;
+    while (!isDone() && this.#timers.now() < endMs) await this.next(signal, endMs - this.#timers.now());
   }
 }

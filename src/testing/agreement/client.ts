@@ -11,7 +11,7 @@ import type { Random } from '../random.ts';
 import type { Member, Platform } from './member.ts';
 import { Computer } from './timeline.ts';
 
-interface World extends Platform {
+export interface ClientWorld extends Platform {
   readonly members: readonly Member[];
 }
 
@@ -32,13 +32,13 @@ export class Client implements Gateway, Environment {
   outcome: Outcome = { isDone: false, revision: 0, row: null };
   /** Called when the client's code is about to continue. */
   onTurn: () => void = () => {};
-  readonly #world: World;
+  readonly #world: ClientWorld;
   readonly #random: Random;
   readonly #views = new Map<string, ViewedRows>();
   #current: Member | null = null;
   #offlineUntilMs = 0;
 
-  constructor(name: string, world: World, random: Random) {
+  constructor(name: string, world: ClientWorld, random: Random) {
     this.name = name;
     this.#world = world;
     this.#random = random;
@@ -46,7 +46,7 @@ export class Client implements Gateway, Environment {
   }
 
   get isCutOff(): boolean {
-    return this.computer.isStopped || this.#offlineMs() > 0;
+    return this.computer.isStopped || this.offlineMs() > 0;
   }
 
   /** Holds back its traffic in both directions for `ms`. */
@@ -60,7 +60,7 @@ export class Client implements Gateway, Environment {
 
   after(ms: number, callback: () => void): () => void {
     let isDue = true;
-    this.computer.at(this.now().monoMs + ms, () => isDue && this.#continue(callback));
+    this.computer.at(this.now().monoMs + ms, () => isDue && this.continue(callback));
     return () => {
       isDue = false;
     };
@@ -152,7 +152,7 @@ export class Client implements Gateway, Environment {
     const id = JSON.stringify(range);
     const kept = this.#views.get(id) ?? { revision: 0, rows: [] };
     const { machine } = this.#member();
-    if (machine === null || machine.revision <= kept.revision || this.#offlineMs() > 0) return kept;
+    if (machine === null || machine.revision <= kept.revision || this.offlineMs() > 0) return kept;
     const viewed = { revision: machine.revision, rows: machine.rows(range) };
     this.#views.set(id, viewed);
     return viewed;
@@ -165,11 +165,11 @@ export class Client implements Gateway, Environment {
     return this.#current as Member;
   }
 
-  #offlineMs(): number {
+  protected offlineMs(): number {
     return Math.max(0, this.#offlineUntilMs - this.#world.timeline.nowMs);
   }
 
-  #continue(callback: () => void): void {
+  protected continue(callback: () => void): void {
     this.#world.timeline.woke();
     this.onTurn();
     callback();
@@ -189,13 +189,13 @@ export class Client implements Gateway, Environment {
         reject(signal.reason as Error);
       };
       signal.addEventListener('abort', onAbort, { once: true });
-      member.computer.run(this.#offlineMs() + network.delay(), () =>
+      member.computer.run(this.offlineMs() + network.delay(), () =>
         serve(member, (result, onArrival) =>
-          this.computer.run(this.#offlineMs() + network.delay(), () => {
+          this.computer.run(this.offlineMs() + network.delay(), () => {
             if (signal.aborted) return;
             signal.removeEventListener('abort', onAbort);
             onArrival?.();
-            this.#continue(() => resolve(result));
+            this.continue(() => resolve(result));
           }),
         ),
       );

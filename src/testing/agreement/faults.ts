@@ -5,6 +5,7 @@
  * there are at least three voters. One member, the anchor, keeps its disk and takes part in every founding and
  * recovery, so that there are no islands.
  */
+import { EPOCH_REVISIONS } from '../../agreement/terms.ts';
 import { failure } from '../failure.ts';
 import type { Random } from '../random.ts';
 import type { Client } from './client.ts';
@@ -53,6 +54,8 @@ export class Faults {
   #hasFewVoters = false;
   #hasLostVotes = false;
   #hasRecovered = false;
+  /** The highest token that a successful recovery was asked to exceed. */
+  #above = 0;
   #isCalm = false;
 
   /** The faults of clients last up to `longestMs`, and those of members up to 3 s. */
@@ -68,13 +71,13 @@ export class Faults {
     const others = world.members.filter((member) => member !== this.#anchor);
     this.#copied = this.#weights.rollback || this.#weights.clone ? random.pick(others).node : null;
     this.#trustDisks = this.#copied === null && random.chance(0.25);
-    world.network.delayMs = random.pick([1, 4, 20]);
+    world.network.delayMs = random.pick(world.isWan ? [20, 80, 200] : [1, 4, 20]);
   }
 
   /** Founds the table, in some runs by several `init`s at once and among faults. */
   async found(): Promise<void> {
     const world = this.#world;
-    await world.sleep(300);
+    await world.sleep(300 * world.pace);
     if (this.#weights['late init']) {
       world.timeline.count('competing foundings');
       const inits = [0, 1, 2].map(async () => {
@@ -83,7 +86,7 @@ export class Faults {
         await this.#init(this.#withAnchor());
       });
       await Promise.all(inits);
-      await world.sleep(3_500);
+      await world.sleep(3_500 * world.pace);
       if (await world.serves(3_000)) return;
     }
     for (let tries = 0; tries < 3; tries++) {
@@ -93,17 +96,17 @@ export class Faults {
     await world.mustServe(3_000, 'after `init` was repeated without a fault');
   }
 
-  /** Inflicts faults for `durationMs`, about `gapMs` apart. */
+  /** Inflicts faults for `durationMs`, about `gapMs` apart. Both are multiplied by the pace. */
   async inflictFor(durationMs: number, gapMs = this.#random.pick([200, 600, 1_500])): Promise<void> {
-    const { timeline, members, network } = this.#world;
+    const { timeline, members, network, pace } = this.#world;
     const leaderCount = (): number | undefined => timeline.counts.get('new leaders seen');
-    for (const endMs = timeline.nowMs + durationMs; timeline.nowMs < endMs; ) {
+    for (const endMs = timeline.nowMs + durationMs * pace; timeline.nowMs < endMs; ) {
       const copied = members.find(({ node }) => node === this.#copied);
       if (copied !== undefined) this.#copies.push(copied.disk);
       // Some faults meet the cluster while it handles the last one, or while a new leader takes its first steps.
       const [moment, before] = [this.#random.weighted({ any: 2, soon: 1, election: 1 }), leaderCount()];
-      if (moment === 'election') await this.#world.until(() => leaderCount() !== before, 2 * gapMs, 3);
-      await timeline.sleep(this.#random.next() * (moment === 'any' ? 2 * gapMs : 8 * (network.delayMs + 1)));
+      if (moment === 'election') await this.#world.until(() => leaderCount() !== before, 2 * gapMs * pace, 3);
+      await timeline.sleep(this.#random.next() * (moment === 'any' ? 2 * gapMs * pace : 8 * (network.delayMs + 1)));
       // Without clients, half of them strike when a write is acknowledged, and only its quorum knows it.
       const leader = this.#world.leader();
       if (leader !== undefined && this.#world.clients.length === 0 && this.#random.chance(0.5)) {
@@ -127,6 +130,9 @@ export class Faults {
       if (tries === 4) failure('NoService', 'Repeated recoveries among all members did not restore service.');
       await this.#recover(world.members);
     }
+    const revision = Math.min(...world.members.map(({ viewRevision }) => viewRevision));
+    if (this.#above > 0 && revision <= this.#above)
+      failure('TokenWentBack', `A member serves at revision ${revision} after a recovery above ${this.#above}.`);
   }
 
   #inflict(fault: Fault): void {
@@ -135,7 +141,8 @@ export class Faults {
     const member = (random.chance(0.4) ? world.leader() : undefined) ?? random.pick(members);
     const peer = random.pick(members.filter((other) => other !== member));
     const client = world.clients.length === 0 ? undefined : random.pick(world.clients);
-    const ms = random.int(random.pick([100, 1_000, 3_000, fault.startsWith('client') ? this.#longestMs : 3_000]));
+    const longestMs = random.pick([100, 1_000, 3_000, fault.startsWith('client') ? this.#longestMs : 3_000]);
+    const ms = random.int(longestMs * world.pace);
     const later = (action: () => void): void => timeline.after(ms, () => this.#isCalm || action());
     const report = (subject: string): void => {
       timeline.count(`fault: ${fault}`);
@@ -277,10 +284,12 @@ export class Faults {
     return this.#random.pick(members).command({ type: 'init', ...settings });
   }
 
-  #recover(members: readonly Member[]): Promise<unknown> {
+  async #recover(members: readonly Member[]): Promise<void> {
     this.#hasRecovered = true;
     if (nodesOf(members).length < nodesOf(this.#world.members).length) this.#world.mayHaveLostSteps = true;
     const settings = { members: nodesOf(members), voters: this.#voters(members) };
-    return this.#random.pick(members).command({ type: 'recover', ...settings });
+    const above = this.#random.chance(0.3) ? this.#random.int(20) * EPOCH_REVISIONS + this.#random.int(100) : 0;
+    const error = await this.#random.pick(members).command({ type: 'recover', ...settings, ...(above && { above }) });
+    if (error === null) this.#above = Math.max(this.#above, above);
   }
 }

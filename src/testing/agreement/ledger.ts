@@ -89,6 +89,23 @@ export class Ledger {
     this.onDecided(revision, rows);
   }
 
+  viewAt(revision: number): ReadonlyMap<string, AgreedRow> | undefined {
+    return this.#views.get(revision);
+  }
+
+  /** The first revision from `from` on at which a member's view had this version of the row. */
+  firstViewWith(name: string, version: number, from: number): number | null {
+    const fits = (revision: number): boolean => (this.#views.get(revision)?.get(name)?.version ?? 0) === version;
+    if (this.#views.has(from) && fits(from)) return from;
+    const found = [...this.#views.keys()].filter((revision) => revision >= from && fits(revision));
+    return found.length === 0 ? null : Math.min(...found);
+  }
+
+  /** Checks the contents of a row that a leaf shows. */
+  shown(row: AgreedRow, source: string): void {
+    this.#saw(rowName(row), row.version, row, source);
+  }
+
   /** The checks that need the whole run. */
   finish(): void {
     const views = [...this.#views].sort(([a], [b]) => a - b);

@@ -21,6 +21,7 @@ export interface Platform {
   readonly timeline: Timeline;
   readonly network: Network;
   readonly ledger: Ledger;
+  readonly isWan: boolean;
   readonly limits: NonNullable<MachineOptions['limits']>;
 }
 
@@ -58,12 +59,17 @@ export class Member {
     this.computer = new Computer(platform.timeline, random.pick([0.95, 1, 1.05]));
   }
 
+  /** The revision of the last view that the machine has reported or started with. */
+  get viewRevision(): number {
+    return this.#revision;
+  }
+
   start(): void {
     if (this.machine !== null) return;
     this.machine = new Agreement({
       node: this.node,
       ...this.disk,
-      isWan: false,
+      isWan: this.#platform.isWan,
       random: () => this.#random.next(),
       randomBytes: (count) => this.#random.bytes(count),
       now: this.computer.now(),

@@ -6,6 +6,7 @@
 import type { AgreementStatus } from '../../agreement/contract.ts';
 import { type Answer, type Operation, VALUE_BYTES_MAX } from '../../protocol/agreement.ts';
 import { failure } from '../failure.ts';
+import { LeafViews } from './leaf-views.ts';
 import { EMPTY_DISK, type Member } from './member.ts';
 import { Workload } from './workload.ts';
 import { nodesOf, type World } from './world.ts';
@@ -48,8 +49,8 @@ async function must(world: World, member: Member, operation: Operation): Promise
   return failure('NoService', `${member.node} does not answer although it reaches a quorum.`);
 }
 
-async function mustRecover(world: World, members: readonly Member[]): Promise<void> {
-  const error = await members[0]?.command({ type: 'recover', members: nodesOf(members) });
+async function mustRecover(world: World, members: readonly Member[], options?: { above: number }): Promise<void> {
+  const error = await members[0]?.command({ type: 'recover', members: nodesOf(members), ...options });
   if (error) failure('NoService', `\`recover\` failed without a fault: ${error.message}`);
   await world.mustServe(5_000, 'after `recover`', members);
 }
@@ -302,6 +303,63 @@ export const SCENARIOS: Readonly<Record<string, (world: World) => Promise<void>>
       );
   },
 
+  /** The members that know the latest epoch are lost. Only the operator knows a token of it. */
+  async 'recovery-above'(world) {
+    const [a, b, c, d, e] = await found(world, 5);
+    // The recovery starts on a member with an older view, so that it is passed on.
+    isolate(world, e);
+    await must(world, a, acquire('kept'));
+    await world.sleep(100);
+    isolate(world, d);
+    for (let count = world.random.between(1, 3); count > 0; count--) await mustRecover(world, [a, b, c]);
+    const { revision: above } = await must(world, a, acquire('lost'));
+    for (const member of [a, b, c]) world.removeMember(member);
+    const hasViews = world.random.chance(0.7);
+    if (!hasViews) for (const member of [d, e]) world.restart(member, EMPTY_DISK);
+    world.network.heal();
+    await world.sleep(500);
+    await mustRecover(world, [e, d], { above });
+    const { revision } = await must(world, e, acquire('lost'));
+    expect(revision > above, 'TokenWentBack', `After a recovery above ${above}, the token is ${revision}.`);
+    const { isDone } = await must(world, d, { type: 'renew', name: 'lost', token: above });
+    expect(!isDone, 'TokenMisjudged', 'A token from before the recovery was accepted.');
+  },
+
+  /** A leaf moves to a member that lags, which later skips the whole life of a row. Then that member recovers alone. */
+  async 'lagging-member'(world) {
+    const [a, , , d] = await found(world, 4);
+    const leaf = world.addLeaf(['a/']);
+    const moveTo = async (member: Member): Promise<void> => {
+      leaf.only = member;
+      leaf.disconnect();
+      await world.sleep(1_500);
+    };
+    for (const name of ['a/kept', 'b/kept']) await must(world, a, put(world, name));
+    await moveTo(a);
+    const views = new LeafViews(world, leaf, [{ kind: 'key', name: '', isPrefix: true }]);
+    isolate(world, d);
+    await must(world, a, put(world, 'a/brief'));
+    await views.mustCatchUp();
+    await moveTo(d);
+    await must(world, a, { type: 'put', name: 'a/brief', version: null, value: null });
+    world.network.heal();
+    await views.mustCatchUp();
+
+    await moveTo(a);
+    isolate(world, d);
+    await must(world, a, put(world, 'a/lost'));
+    await views.mustCatchUp();
+    await mustRecover(world, [d]);
+    await moveTo(d);
+    // The old majority still runs, in a lower epoch.
+    await must(world, a, put(world, 'a/lost'));
+    await moveTo(a);
+    world.calm();
+    await world.mustServe(10_000, 'after the old voters met the recovered member');
+    await must(world, a, put(world, 'a/new'));
+    await views.mustCatchUp();
+  },
+
   /** Two islands each run `init`, and then meet. */
   async islands(world) {
     const [a, b, c, d] = start(world, 4);
@@ -357,6 +415,21 @@ export const SCENARIOS: Readonly<Record<string, (world: World) => Promise<void>>
     a.stop(world.random.chance(0.5));
     await world.mustServe(2_000, "after the leader's crash", [b, c, d]);
     expect(isWoken, 'WaiterLost', 'A waiter was not told of the new leader.');
+  },
+
+  /** At `wan` pace, a leader that is silent for 1.2 s stays. After its crash, another leads within 8 s. */
+  async 'wan-failover'(world) {
+    world.isWan = true;
+    const [a, b, c] = await found(world);
+    world.network.delayMs = 100;
+    const { term } = world.status(a) as AgreementStatus;
+    isolate(world, a, false);
+    await world.sleep(1_200);
+    world.network.heal();
+    await writeAt(world, [b], 3_000, 500);
+    expect(world.status(a)?.term === term, 'NeedlessElection', 'A short stall caused an election.');
+    a.stop(world.random.chance(0.5));
+    await world.mustServe(2_000, "after the leader's crash", [b, c]);
   },
 
   /** The table fills up, and then a new voter needs all of it, over links that break. */

@@ -2,13 +2,14 @@
 import { HearsayError } from '../../../crdts/error.ts';
 import { SimulationFailure } from '../failure.ts';
 import { FAULTS, Faults } from './faults.ts';
+import { LeafViews } from './leaf-views.ts';
 import { SCENARIOS } from './scenarios.ts';
 import { Workload } from './workload.ts';
 import { World } from './world.ts';
 
 /** Three to six members, a drawn mix of all faults, and clients of every kind. */
 async function mixed(world: World): Promise<void> {
-  const { random } = world;
+  const { random, pace } = world;
   if (random.chance(0.6)) world.limits = { outcomes: random.pick([4, 30]), messageBytes: random.pick([300, 2_000]) };
   if (random.chance(0.2)) world.limits = { ...world.limits, tableBytes: 5_000 };
   for (let count = random.pick([3, 3, 4, 5, 6]); count > 0; count--) world.addMember();
@@ -16,14 +17,71 @@ async function mixed(world: World): Promise<void> {
   await faults.found();
   const workload = new Workload(world);
   for (let i = 0; i < 3; i++) workload.addKeyClient();
-  if (random.chance(0.6)) for (let i = 0; i < 2; i++) workload.addLockClient(random.pick([400, 1_000, 2_500]));
+  if (random.chance(0.6)) for (let i = 0; i < 2; i++) workload.addLockClient(pace * random.pick([400, 1_000, 2_500]));
   if (random.chance(0.6)) {
     workload.addProducer();
-    for (let i = 0; i < 2; i++) workload.addWorker(random.pick([400, 1_500]));
+    for (let i = 0; i < 2; i++) workload.addWorker(pace * random.pick([400, 1_500]));
   }
+  const finishViews = world.hasLeaves ? watchFromLeaves(world) : undefined;
   await faults.inflictFor(12_000);
   await faults.end();
   await workload.finish();
+  await finishViews?.();
+}
+
+/**
+ * Changes rows under three prefixes, and watches nested ranges from leaves that may read some of them. The leaves
+ * disconnect, restart, and get new tokens. Returns the function that ends this and makes the last check.
+ */
+function watchFromLeaves(world: World): () => Promise<void> {
+  const random = world.newRandom();
+  const ranges = [
+    { kind: 'key', name: '', isPrefix: true },
+    { kind: 'key', name: 'a/', isPrefix: true },
+    { kind: 'key', name: 'a/1' },
+    { kind: 'key', name: 'b/1' },
+    { kind: 'lease', name: 'a/1' },
+    { kind: 'job', name: 'jobs' },
+  ] as const;
+  const all = [0, 1].map(() => {
+    const some = ranges.filter(() => random.chance(0.6));
+    return new LeafViews(world, world.addLeaf(['a/', 'b/', 'jobs']), some);
+  });
+  let isOver = false;
+  const change = (): void => {
+    if (isOver) return;
+    world.timeline.after(random.int(200), change);
+    const name = `${random.pick(['a', 'a', 'b', 'c'])}/${random.int(3)}`;
+    // Two large rows need more than one message.
+    const value = random.chance(0.4) ? null : new Uint8Array(random.pick([1, 1, 1, 9_000])).fill(random.int(256));
+    void world.try(
+      random.pick(world.members),
+      random.chance(0.2)
+        ? { type: 'acquire', name, owner: 'test', ttlMs: 300 }
+        : { type: 'put', name, version: null, value },
+    );
+    const views = random.pick(all);
+    if (views.leaf.computer.isStopped) return;
+    const event = random.weighted({
+      nothing: 100,
+      disconnects: 10,
+      restarts: 2,
+      'renews its token': 2,
+      'loses a prefix': 1,
+    });
+    if (event === 'nothing') return;
+    world.timeline.note(`FAULT ${views.leaf.name} ${event}`);
+    world.timeline.count(`a leaf ${event}`);
+    if (event === 'disconnects') views.leaf.disconnect();
+    else if (event === 'restarts') views.restart();
+    else views.leaf.renewToken(event === 'loses a prefix' ? ['a/', 'jobs'] : undefined);
+  };
+  change();
+  return async () => {
+    isOver = true;
+    await world.sleep(1_000);
+    for (const views of all) await views.mustCatchUp();
+  };
 }
 
 /** Faults of members in quick succession. Each write has a key of its own, so that the loss of any one shows. */
@@ -48,9 +106,15 @@ async function storm(world: World): Promise<void> {
   await faults.end();
 }
 
-const PROFILES: Readonly<Record<string, (world: World) => Promise<void>>> = { mixed, storm, ...SCENARIOS };
+const PROFILES: Readonly<Record<string, (world: World) => Promise<void>>> = {
+  mixed,
+  storm,
+  leaves: (world) => mixed(Object.assign(world, { hasLeaves: true })),
+  wan: (world) => mixed(Object.assign(world, { isWan: true })),
+  ...SCENARIOS,
+};
 
-/** `mixed`, `storm`, and the scenarios that each aim at one rule. */
+/** `mixed`, `storm`, `leaves`, `wan`, and the scenarios that each aim at one rule. */
 export const AGREEMENT_PROFILES: readonly string[] = Object.keys(PROFILES);
 
 export interface AgreementSimulationOptions {
@@ -88,10 +152,11 @@ export interface AgreementSimulationReport {
 export const shortened = (text: string): string =>
   text.replaceAll(/([a-f])\1{15}/g, (_, letter: string) => letter.toUpperCase());
 
-/** Half of the seeds are `storm`, and a quarter `mixed`. The rest go through all profiles. */
+/** Half of the seeds are `storm`, and a quarter `mixed`, `leaves` or `wan`. The rest go through all profiles. */
 function profileOf(seed: number): string {
   if (seed % 4 === 0) return AGREEMENT_PROFILES[Math.abs(seed / 4) % AGREEMENT_PROFILES.length] as string;
-  return seed % 4 === 1 ? 'mixed' : 'storm';
+  if (seed % 4 !== 1) return 'storm';
+  return seed % 16 === 5 ? 'leaves' : seed % 16 === 13 ? 'wan' : 'mixed';
 }
 
 export async function simulateAgreement(options: AgreementSimulationOptions): Promise<AgreementSimulationReport> {

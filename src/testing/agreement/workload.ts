@@ -146,7 +146,7 @@ export class Workload {
         if (!hasCode(error, ['OutcomeUnknown'])) job.outcome = 'refused';
         throw error;
       }
-      await client.sleep(this.#random.int(600));
+      await client.sleep(this.#random.int(600 * this.#world.pace));
     });
   }
 
@@ -182,13 +182,17 @@ export class Workload {
   async finish(): Promise<void> {
     const world = this.#world;
     this.#isEnding = true;
-    if (!(await world.until(() => this.#running.size === 0, 30_000, 100)))
-      failure('NoService', `${[...this.#running].map(({ name }) => name).join(' and ')} waited 30 s without a fault.`);
+    if (!(await world.until(() => this.#running.size === 0, 30_000 * world.pace, 100)))
+      failure(
+        'NoService',
+        `${[...this.#running].map(({ name }) => name).join(' and ')} waited too long without a fault.`,
+      );
     const [client, { agreed, queue }] = this.#connect();
     const rows = (): AgreedRow[] => world.members[0]?.machine?.rows({ kind: 'job', name: 'jobs' }) ?? [];
     const isDrained = (): boolean => rows().every((row) => row.kind === 'job' && row.state === 'dead');
-    await world.sleep(300);
-    if (!(await world.until(isDrained, 60_000, 100))) failure('NoService', 'Jobs waited 60 s without a fault.');
+    await world.sleep(300 * world.pace);
+    if (!(await world.until(isDrained, 60_000 * world.pace, 100)))
+      failure('NoService', 'Jobs waited too long without a fault.');
 
     const { value: count = 0 } = await agreed<number>('count').get();
     const { done, unknown } = this.#increments;
@@ -229,7 +233,7 @@ export class Workload {
     this.#running.add(client);
     this.#world.timeline.spawn(async () => {
       for (let isLast = false; !isLast; ) {
-        await client.sleep(this.#random.int(this.thinkMs));
+        await client.sleep(this.#random.int(this.thinkMs * this.#world.pace));
         try {
           await act(client, handles);
           isLast = this.#isEnding;

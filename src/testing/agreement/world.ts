@@ -4,6 +4,7 @@ import type { AgreementRequest, Answer, Operation } from '../../protocol/agreeme
 import { failure } from '../failure.ts';
 import { Random } from '../random.ts';
 import { Client } from './client.ts';
+import { Leaf } from './leaf.ts';
 import { Ledger } from './ledger.ts';
 import { type Disk, EMPTY_DISK, Member, type Platform } from './member.ts';
 import { Network } from './network.ts';
@@ -18,6 +19,9 @@ export class World implements Platform {
   readonly network: Network;
   /** Read at each start of a member. */
   limits: NonNullable<MachineOptions['limits']> = {};
+  isWan = false;
+  /** Whether new clients use the real leaf protocol. */
+  hasLeaves = false;
   /** A clone is in here beside its original, with the same node id. */
   readonly members: Member[] = [];
   readonly clients: Client[] = [];
@@ -31,6 +35,11 @@ export class World implements Platform {
     this.#seed = seed;
     this.random = this.newRandom();
     this.network = new Network(this.timeline, this.newRandom(), this.members);
+  }
+
+  /** The factor for every duration that follows the members' timeouts. */
+  get pace(): number {
+    return this.isWan ? 4 : 1;
   }
 
   newRandom(): Random {
@@ -51,9 +60,16 @@ export class World implements Platform {
   }
 
   addClient(name = `client ${this.clients.length + 1}`): Client {
-    const client = new Client(name, this, this.newRandom());
+    const client = new (this.hasLeaves ? Leaf : Client)(name, this, this.newRandom());
     this.clients.push(client);
     return client;
+  }
+
+  /** Adds a leaf whose token covers `prefixes`. */
+  addLeaf(prefixes: readonly string[]): Leaf {
+    const leaf = new Leaf(`leaf ${this.clients.length + 1}`, this, this.newRandom(), prefixes);
+    this.clients.push(leaf);
+    return leaf;
   }
 
   /** Restarts a member immediately, from `disk` if it is given. */
@@ -96,7 +112,7 @@ export class World implements Platform {
   }
 
   /** Makes one try at a member, without a client. Resolves with `lost` if it has no answer after `limitMs`. */
-  try(member: Member, what: Operation | AgreementRequest, limitMs = 1_000): Promise<Answer> {
+  try(member: Member, what: Operation | AgreementRequest, limitMs = 1_000 * this.pace): Promise<Answer> {
     const request = 'id' in what ? what : this.request(member, what);
     return new Promise((resolve) => {
       const settle = (answer: Answer): void => {
@@ -108,9 +124,9 @@ export class World implements Platform {
     });
   }
 
-  /** Whether every member of `group` answers a read within `limitMs`. */
+  /** Whether every member of `group` answers a read within `limitMs` times the pace. */
   async serves(limitMs: number, group: readonly Member[] = this.members): Promise<boolean> {
-    const endMs = this.timeline.nowMs + limitMs;
+    const endMs = this.timeline.nowMs + limitMs * this.pace;
     for (const member of group)
       while ((await this.try(member, { type: 'read', kind: 'key', name: 'probe' })).type !== 'outcome') {
         if (this.timeline.nowMs > endMs) return false;
@@ -122,7 +138,7 @@ export class World implements Platform {
   async mustServe(limitMs: number, when: string, group?: readonly Member[]): Promise<void> {
     if (await this.serves(limitMs, group)) return;
     for (const member of this.members) this.timeline.note(`${member.node}: ${JSON.stringify(this.status(member))}`);
-    failure('NoService', `Requests still fail ${limitMs / 1_000} s ${when}.`);
+    failure('NoService', `Requests still fail ${(limitMs * this.pace) / 1_000} s ${when}.`);
   }
 
   /** Runs `agreement init` on the first of `group`, and waits until all of them serve. */
