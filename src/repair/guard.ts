@@ -87,12 +87,21 @@ interface Copying {
   at: Path;
 }
 
+/** The checks for corrupt pages that a store with a data file offers (src/storage/contract.ts). */
+export interface DataFile {
+  /** Throws if data that seems missing may only be unreadable. */
+  readonly refuseDamaged?: () => void;
+  /** Calls `read`, and checks each page before `read` reaches it. */
+  withPageChecks?(read: () => void): void;
+}
+
 export class Guard {
   readonly #core: Core;
   readonly #hash: (bytes: Uint8Array) => Uint8Array;
   readonly #running: () => Fingerprint;
   readonly #lost: (isRepair: boolean) => void;
   readonly #senderOf: (link: Link) => Sender;
+  readonly #file: DataFile;
   #pass: Pass | null = null;
   #scrubMs: number;
   /** Changes since the scrub last read a page or skipped a turn. */
@@ -114,6 +123,7 @@ export class Guard {
     running: () => Fingerprint,
     lost: (isRepair: boolean) => void,
     senderOf: (link: Link) => Sender,
+    file: DataFile,
     nowMs: number,
   ) {
     this.#core = core;
@@ -121,6 +131,7 @@ export class Guard {
     this.#running = running;
     this.#lost = lost;
     this.#senderOf = senderOf;
+    this.#file = file;
     this.#scrubMs = nowMs;
   }
 
@@ -188,7 +199,12 @@ export class Guard {
     if (isTime) this.#scrubMs = monoMs + this.#core.pace.scrubMs;
     const isScrubDue = isTime && !this.#putOffScrub();
     if (isScrubDue) this.#pass ??= this.#newPass(null);
-    if (this.#pass !== null && (isScrubDue || this.#pass.buckets !== null)) this.#readSome(this.#pass);
+    const pass = this.#pass;
+    if (pass !== null && (isScrubDue || pass.buckets !== null)) {
+      // ⚑ damage-first: a pass reads what nothing else has read for a long time, so it meets a corrupt page first.
+      if (this.#file.withPageChecks === undefined) this.#readSome(pass);
+      else this.#file.withPageChecks(() => this.#readSome(pass));
+    }
     if (this.#core.role === 'leaf') return;
     const copying = this.#copying[0];
     if (copying !== undefined && this.#senderOf(copying.link).hasRoom) this.#copySome(copying);

@@ -21,7 +21,7 @@ import type { Path } from '../../crdts/path.ts';
 import type { Row, SentRecord } from '../../crdts/record.ts';
 import type { Key } from '../../crdts/store.ts';
 import { Fingerprint } from '../repair/fingerprint.ts';
-import { Guard } from '../repair/guard.ts';
+import { type DataFile, Guard } from '../repair/guard.ts';
 import { RecordRepair } from '../repair/record-repair.ts';
 import { corruptionOf } from '../inspect/corruption.ts';
 import type { Check } from '../protocol/messages.ts';
@@ -46,8 +46,7 @@ export interface ContentsParts {
   readonly hangUp: (link: Link, code: string, reason: string) => void;
   /** Signals that `save` has work although no record was written. */
   readonly touched: () => void;
-  /** Throws if part of the store is unreadable. */
-  readonly refuseDamaged: () => void;
+  readonly file: DataFile;
 }
 
 export class Contents {
@@ -77,6 +76,7 @@ export class Contents {
       () => this.#fingerprint,
       (isRepair) => this.#onLost(isRepair),
       parts.senderOf,
+      parts.file,
       nowMs,
     );
   }
@@ -177,9 +177,9 @@ export class Contents {
 
   #onLost(isRepair: boolean): void {
     const { engine, identity, links } = this.#core;
-    const { hash, touched, hangUp, refuseDamaged } = this.#parts;
+    const { hash, touched, hangUp, file } = this.#parts;
     // ⚑ damage-first: unreadable data is not lost yet, but the steps below would lose it.
-    refuseDamaged();
+    file.refuseDamaged?.();
     const sum = new Fingerprint(hash);
     const owed = this.#fingerprint;
     const known = engine.clock.clone();

@@ -45,13 +45,13 @@ import type { FeedPositions } from './feed.ts';
 import type { Subject } from '../inspect/subject.ts';
 import type { Level } from '../quorum/levels.ts';
 import type { Clock } from '../../crdts/clock.ts';
+import type { DataFile } from '../repair/guard.ts';
 import type { Expected } from './meeting.ts';
 import type { MemberParts } from './member-parts.ts';
 import type { ClockTrouble } from './wall-clock.ts';
 
 export interface ReplicaOptions extends IdentityOptions {
-  /** `refuseDamaged` throws if data that seems missing may only be unreadable (src/storage/contract.ts). */
-  readonly store: OrderedStore & { readonly refuseDamaged?: () => void };
+  readonly store: OrderedStore & DataFile;
   /**
    * A collision-resistant hash of at least 16 bytes for the fingerprint, such as the first half of SHA-256. Each result
    * is read before the next call, so its buffer may be reused.

@@ -245,7 +245,7 @@ export class Replica implements ReplicaCore {
         senderOf: (link) => (this.#links.get(link.id) as Peer).sender,
         hangUp,
         touched: () => (this.#batches.isDirty = true),
-        refuseDamaged: () => options.store.refuseDamaged?.(),
+        file: options.store,
       },
       options.now.monoMs,
     );

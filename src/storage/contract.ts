@@ -48,6 +48,12 @@ export interface Storage extends OrderedStore {
    * facts give the unreadable key range, so that the caller can resume after it. Absent if there is no data file.
    */
   readonly refuseDamaged?: () => void;
+  /**
+   * Calls `read`, and checks each page of the data file before `read` reaches it. A corrupt page then fails the storage
+   * with `PageDamaged`, where an unchecked read could crash the process. It costs about 10 µs per page. `read` must be
+   * synchronous and must finish its ranges. Absent if there is no data file.
+   */
+  withPageChecks?(read: () => void): void;
   /** Resolves when any operation finds corruption, or finds that the data was removed. */
   readonly damage?: Promise<HearsayError>;
   /**

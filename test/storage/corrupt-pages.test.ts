@@ -84,6 +84,13 @@ async function fill(dir: string): Promise<void> {
   await storage.close();
 }
 
+/** Fills one page of a data file that may be open. */
+function overwrite(dir: string, page: number, fill: number | Buffer): void {
+  const fd = openSync(join(dir, 'data.mdb'), 'r+');
+  writeSync(fd, Buffer.alloc(PAGE_BYTES, fill), 0, PAGE_BYTES, page * PAGE_BYTES);
+  closeSync(fd);
+}
+
 const SEED = 47;
 
 describe('a page that the disk has damaged', () => {
@@ -217,6 +224,35 @@ describe('a page that the disk has damaged', () => {
       await storage.close();
     }
   });
+
+  test('is found by checked reads of an open store, whichever page it is', async () => {
+    const home = temporaryDir();
+    await fill(home);
+    const whole = readFileSync(join(home, 'data.mdb'));
+    const { entries: all } = await lookInto(home);
+    const random = new Random(SEED);
+    const dir = join(home, 'damaged');
+    let foundCount = 0;
+    for (let page = 0; page < whole.length / PAGE_BYTES; page++) {
+      rmSync(dir, { recursive: true, force: true });
+      mkdirSync(dir);
+      writeFileSync(join(dir, 'data.mdb'), whole);
+      const storage = await openLmdb({ dir, durability: 'relaxed' });
+      const noise = Buffer.from(Array.from({ length: 64 }, () => random.int(256)));
+      overwrite(dir, page, random.pick([0, 0xff, noise]));
+      let count: number | null = null;
+      storage.withPageChecks?.(() => {
+        if (page % 3 === 0) for (const key of all.keys()) attempted(() => storage.get(key));
+        count = attempted(() => [...storage.range('', KEYS_END, { reverse: page % 3 === 1 })].length);
+      });
+      if (count === null) {
+        foundCount++;
+        expect(await storage.damage, `page ${page}`).toMatchObject({ code: 'PageDamaged' });
+      } else expect(count, `page ${page}`).toBe(all.size);
+      await storage.close().catch(() => {});
+    }
+    expect(foundCount).toBeGreaterThan(30);
+  });
 });
 
 /** Keys of a store, those that are damaged apart. */
@@ -293,17 +329,19 @@ describe('a node whose disk has damaged its file', () => {
     expect(good.size + damaged.size).toBe(1_500);
   });
 
-  test('takes nothing for lost that only cannot be read: it fails, and goes on reading', async () => {
+  // Unchecked, LMDB aborts when a cursor steps onto zeros, and follows offsets beyond the file in a page of ones.
+  test.each([
+    { finder: 'a lookup', byte: 0 },
+    { finder: 'the scrub', byte: 0 },
+    { finder: 'the scrub', byte: 0xff },
+  ])('takes nothing for lost when $finder finds a page of byte $byte: it fails, and goes on reading', async (how) => {
     const dir = temporaryDir();
     await fillStore(dir);
     const store = await openStore({ dir, pace: { ...QUICK, scrubMs: 10 } });
-    const file = join(dir, 'data.mdb');
-    const page = Math.floor(readFileSync(file).lastIndexOf('value 700') / PAGE_BYTES);
-    // LMDB reports a zeroed page to a lookup. A scan that reaches a corrupt page first can crash the process.
-    const fd = openSync(file, 'r+');
-    writeSync(fd, Buffer.alloc(PAGE_BYTES), 0, PAGE_BYTES, page * PAGE_BYTES);
-    closeSync(fd);
-    expect(codeThrown(() => store.register('key 700').get())).toBe('PageDamaged');
+    // A write waits for the check of the whole file, which must not be what finds the page.
+    await store.register('key 0').set('again');
+    overwrite(dir, Math.floor(readFileSync(join(dir, 'data.mdb')).lastIndexOf('value 700') / PAGE_BYTES), how.byte);
+    if (how.finder === 'a lookup') expect(codeThrown(() => store.register('key 700').get())).toBe('PageDamaged');
     await until(() => store.status().state === 'failed');
     expect(store.status().failure).toMatchObject({ code: 'PageDamaged' });
     const { good, damaged } = await keysOf(store);

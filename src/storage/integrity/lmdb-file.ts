@@ -38,6 +38,8 @@ const META = {
   end: 160,
 } as const;
 const MAGIC = 0xbeefc0de;
+/** How often a meta page is read again while it keeps changing. */
+const META_TRIES = 3;
 
 /** A node header has two halves of a number (value size or child page), the node type and the key length. */
 export const NODE_HEAD_BYTES = 8;
@@ -108,7 +110,13 @@ export class LmdbFile {
   }
 
   #metaAt(at: number): Meta | null {
-    const view = this.#read(at, META.end);
+    // A read that overlaps a commit can mix the old and the new meta page. Two equal reads rule that out.
+    let view = this.#read(at, META.end);
+    for (let tries = 0; tries < META_TRIES; tries++) {
+      const before = view;
+      view = this.#read(at, META.end);
+      if (before === null || view === null || bytesOf(before).equals(bytesOf(view))) break;
+    }
     if (view === null || view.getUint32(META.magic, isLittle) !== MAGIC) return null;
     const pageBytes = view.getUint32(META.pageBytes, isLittle);
     if (!PAGE_BYTES.includes(pageBytes)) return null;
@@ -218,6 +226,8 @@ export class LmdbFile {
     return view === null ? null : new Uint8Array(view.buffer, view.byteOffset, length).slice();
   }
 }
+
+const bytesOf = (view: DataView): Buffer => Buffer.from(view.buffer, view.byteOffset, view.byteLength);
 
 const isLater = (a: Meta, b: Meta): number => Number(b.transaction - a.transaction);
 

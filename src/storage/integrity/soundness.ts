@@ -158,22 +158,22 @@ export class Walk {
     return yield* this.#long();
   }
 
-  /**
-   * Checks one page of records and the first page of each of its long values. Returns its children, or null if it finds
-   * corruption.
-   */
-  page(step: Step): readonly Step[] | null {
-    const isGood = this.#read([step]) && this.#isGood(step, 0, true) && endOf(this.#long());
-    const below = this.#next;
-    this.#next = [];
-    return isGood ? below : null;
+  /** Checks one page of records and the first page of each of its long values. Returns null if it finds corruption. */
+  page(step: Step): Branch | 'leaf' | null {
+    if (!this.#read([step]) || !this.#isGood(step, 0, true)) return null;
+    if (this.#kindOf(step.page, 0) === PAGE.leaf) return endOf(this.#long()) ? 'leaf' : null;
+    return new Branch(step, Buffer.from(this.#bytes.subarray(0, this.#pageBytes)));
   }
 
   *#below(steps: Step[], isOrdered: boolean): Generator<void, boolean> {
     if ((this.#left -= steps.length) < 0) return false;
     for (const run of runsOf(steps, this.#pageBytes)) {
       if (!this.#read(run)) return false;
-      for (const step of run) if (!this.#isGood(step, this.#placeOf(step, run), isOrdered)) return false;
+      for (const step of run) {
+        const at = this.#placeOf(step, run);
+        if (!this.#isGood(step, at, isOrdered)) return false;
+        if (this.#kindOf(step.page, at) === PAGE.branch) this.#descend(step, at);
+      }
       yield;
       if (this.#longValues.length >= STEPS_MAX && !(yield* this.#long())) return false;
       if (this.#next.length < STEPS_MAX && run.at(-1) !== steps.at(-1)) continue;
@@ -237,7 +237,6 @@ export class Walk {
     // The first key of a branch is unused.
     if (isOrdered && !isBranch && this.#isBefore(list + this.#wordAt(list), low)) return false;
     if (isOrdered && high !== '' && !this.#isBefore(list + this.#wordAt(list + listEnd - 2), high)) return false;
-    if (isBranch) this.#descend(list, listEnd, low, high);
     return true;
   }
 
@@ -254,15 +253,12 @@ export class Walk {
     return true;
   }
 
-  #descend(list: number, listEnd: number, low: Key, high: Key): void {
-    let from = low;
-    for (let entry = list; entry < list + listEnd; entry += 2) {
-      const node = list + this.#wordAt(entry);
-      const isLast = entry + 2 === list + listEnd;
-      const to = isLast ? high : this.#keyAt(list + this.#wordAt(entry + 2));
-      const child = this.#wordAt(node) + this.#wordAt(node + 2) * 0x1_0000 + this.#wordAt(node + NODE.kind) * 2 ** 32;
-      this.#next.push({ page: child, low: from, high: to });
-      from = to;
+  #descend(step: Step, at: number): void {
+    const branch = new Branch(step, this.#bytes.subarray(at, at + this.#pageBytes));
+    for (let i = 0, low = step.low; i < branch.length; i++) {
+      const child = branch.child(i, low);
+      this.#next.push(child);
+      low = child.high;
     }
   }
 
@@ -279,9 +275,35 @@ export class Walk {
     }
     return length < other.length;
   }
+}
 
-  #keyAt(node: number): Key {
+/** The children of a checked branch page. Keys are decoded on demand, because a lookup needs few of them. */
+export class Branch {
+  readonly length: number;
+  readonly #step: Step;
+  readonly #bytes: Buffer;
+
+  /** Keeps a reference to `bytes`, which hold the page. */
+  constructor(step: Step, bytes: Buffer) {
+    this.#step = step;
+    this.#bytes = bytes;
+    this.length = bytes.readUInt16LE(HEAD.listEnd) >> 1;
+  }
+
+  /** The lower bound of child `i`. For `length`, it is the upper bound of the last child. */
+  low(i: number): Key {
+    if (i === 0) return this.#step.low;
+    if (i === this.length) return this.#step.high;
+    const node = this.#node(i);
     const start = node + NODE_HEAD_BYTES;
-    return this.#bytes.toString('latin1', start, start + this.#wordAt(node + NODE.keyBytes));
+    return this.#bytes.toString('latin1', start, start + this.#bytes.readUInt16LE(node + NODE.keyBytes));
+  }
+
+  child(i: number, low = this.low(i)): Step {
+    return { page: this.#bytes.readUIntLE(this.#node(i), 6), low, high: this.low(i + 1) };
+  }
+
+  #node(i: number): number {
+    return HEAD_BYTES + this.#bytes.readUInt16LE(HEAD_BYTES + 2 * i);
   }
 }

@@ -22,7 +22,7 @@ import { KeptFile } from './kept-file.ts';
 import { FORMAT_KEY, LOG_KEY } from '../integrity/lmdb-file.ts';
 import { type Entry, TOMBSTONE } from '../wal/overlay.ts';
 import { type NodeBuffer, writeKey } from '../wal/packed-entries.ts';
-import type { Keys, LookingAhead } from '../integrity/checked-reads.ts';
+import { type Keys, LookingAhead } from '../integrity/checked-reads.ts';
 import { inSlices, isSound, soundness } from '../integrity/soundness.ts';
 import {
   commitFailure,
@@ -89,8 +89,10 @@ export class LmdbTree implements Tree {
   #writeCount = 0;
   #isRaised = false;
   #newFormat: string | null;
-  /** Set until the file has been checked. Writes wait for the check. */
+  /** Checks each page before LMDB reads it. Set until the file has been checked, and during `withPageChecks`. */
   #ahead: LookingAhead | undefined;
+  /** True until the file has been checked. Writes wait for the check. */
+  #isUnchecked: boolean;
   readonly #looked: Promise<void>;
   #isAwaited = false;
   /** The data file, opened at the first write. */
@@ -105,8 +107,9 @@ export class LmdbTree implements Tree {
     this.#records = records;
     this.#settings = settings;
     this.#ahead = settings.ahead;
+    this.#isUnchecked = settings.ahead !== undefined;
     this.#newFormat = settings.newFormat;
-    this.#looked = this.#ahead === undefined ? Promise.resolve() : this.#lookThrough();
+    this.#looked = this.#isUnchecked ? this.#lookThrough() : Promise.resolve();
     // If the check fails, the next write reports the error.
     this.#looked.catch(() => {});
   }
@@ -204,7 +207,7 @@ export class LmdbTree implements Tree {
    */
   write(entries: Iterable<Entry>, note?: LogNote | null): Promise<void> {
     if (this.#corrupt !== undefined) return Promise.reject(corruptPageError(this.#settings.dir));
-    if (this.#ahead !== undefined) return this.#writeOnceLooked(entries, note);
+    if (this.#isUnchecked) return this.#writeOnceLooked(entries, note);
     let bytes = 0;
     const written = this.#records.batch(() => {
       // Only the batch's promise is meaningful, not those of the writes inside it.
@@ -282,6 +285,22 @@ export class LmdbTree implements Tree {
     this.#corrupt?.refuseDamaged();
   };
 
+  /** ⚑ damage-first: a page may have become corrupt since the file was checked. See `Storage.withPageChecks`. */
+  withPageChecks(read: () => void): void {
+    if (this.#isClosed || this.#corrupt !== undefined || this.#ahead !== undefined) return read();
+    // An open read transaction stops a concurrent write from reusing the pages that are being checked.
+    const transaction = attempt(this.#failed, () => this.#records.useReadTransaction());
+    const ahead = (this.#ahead = pageChecksOf(this.#settings));
+    try {
+      if (ahead?.isDamaged === true) this.#giveUp(corruptPageError(this.#settings.dir));
+      read();
+    } finally {
+      this.#ahead = undefined;
+      ahead?.close();
+      transaction.done();
+    }
+  }
+
   /** ⚑ damage-first: the exception. A file that is too large to check first is checked while it is in use. */
   async lookThroughInUse(): Promise<void> {
     // The snapshot stops LMDB from reusing the pages that are being checked.
@@ -303,6 +322,7 @@ export class LmdbTree implements Tree {
     } finally {
       this.#ahead?.close();
       this.#ahead = undefined;
+      this.#isUnchecked = false;
     }
   }
 
@@ -340,6 +360,18 @@ export class LmdbTree implements Tree {
 
   #closed(): HearsayError {
     return storageClosed(this.#settings.dir);
+  }
+}
+
+/**
+ * Returns undefined if the file cannot be opened. A lack of file descriptors must not fail the store, and the next
+ * write reports a deleted file.
+ */
+function pageChecksOf({ dataPath, database }: LmdbSettings): LookingAhead | undefined {
+  try {
+    return new LookingAhead(dataPath, database);
+  } catch {
+    return undefined;
   }
 }
 

@@ -216,6 +216,11 @@ export class LoggedStorage implements Storage {
     return rangeOver(this.#tree, [...this.#moving, ...this.#logged, ...pending], start, end, options);
   }
 
+  withPageChecks(read: () => void): void {
+    if (this.#tree.withPageChecks === undefined) read();
+    else this.#tree.withPageChecks(read);
+  }
+
   snapshot(): Snapshot {
     if (this.#closing !== undefined) throw this.#closed();
     const snapshot = this.#tree.snapshot();

@@ -26,6 +26,8 @@ export interface Tree extends Pick<OrderedStore, 'get' | 'range'> {
   snapshot(): TreeSnapshot;
   /** See `Storage.refuseDamaged`. */
   refuseDamaged(): void;
+  /** See `Storage.withPageChecks`. */
+  withPageChecks?(read: () => void): void;
   /** Called once, synchronously, by the operation that finds corruption. */
   whenCorrupt: (error: HearsayError) => void;
   /** Idempotent. */
