@@ -14,7 +14,7 @@ import { unhex } from '../protocol/terms.ts';
 import { idle, type Timer } from '../system/timers.ts';
 import type { Connection } from '../transport/contract.ts';
 import { SealListener } from '../transport/seal.ts';
-import { AgreementSession, type SessionParts } from './agreement-session.ts';
+import { AgreementSession, noUsage, type SessionParts } from './agreement-session.ts';
 import type { Logger } from './logger.ts';
 import type { Node } from './node.ts';
 import { provenOf } from './proven.ts';
@@ -38,7 +38,7 @@ export class AgreementServer {
 
   constructor(node: Node, gateway: Gateway, key: ClusterKey | null, logger: Logger) {
     const { engine } = node.subject();
-    const usage = { request: 0, wait: 0, watch: 0, watchedBytes: 0 };
+    const usage = noUsage();
     this.#parts = {
       node,
       gateway,

@@ -29,12 +29,23 @@ import {
 import type { Connection } from '../transport/contract.ts';
 import type { Logger } from './logger.ts';
 
-/** The calls of each class, and the size of the rows that watches have last sent. */
-type Usage = Record<keyof typeof OPEN_MAX | 'watchedBytes', number>;
+/** The calls of each class, the size of the values in requests, and that of the rows that watches hold. */
+type Usage = Record<keyof typeof OPEN_MAX | 'requestBytes' | 'watchedBytes', number>;
 
-const CONNECTION_MAX: Usage = { ...OPEN_MAX, watchedBytes: 2 * TABLE_BYTES_MAX };
-/** Below the limits of the member's gateway, so that leaves cannot use up what its own calls need. */
-const MEMBER_MAX: Usage = { request: 4_096, wait: 8_192, watch: 8_192, watchedBytes: 256 * 2 ** 20 };
+export const noUsage = (): Usage => ({ request: 0, wait: 0, watch: 0, requestBytes: 0, watchedBytes: 0 });
+
+const CONNECTION_MAX: Usage = { ...OPEN_MAX, requestBytes: 512 * 1024, watchedBytes: 2 * TABLE_BYTES_MAX };
+/** Below the limits of the member's gateway and state machine, so that leaves cannot use up what its own calls need. */
+const MEMBER_MAX: Usage = {
+  request: 3_072,
+  wait: 8_192,
+  watch: 8_192,
+  requestBytes: 12 * 2 ** 20,
+  watchedBytes: 256 * 2 ** 20,
+};
+
+/** A watch also holds a reference to each row that the token hides. */
+const HIDDEN_ROW_BYTES = 8;
 
 /** Small messages let a leaf on a slow network tell progress from silence. */
 const PART_BYTES = 16 * 1024;
@@ -58,6 +69,7 @@ interface Call {
   readonly id: number;
   readonly class: keyof typeof OPEN_MAX;
   readonly ended: AbortController;
+  requestBytes: number;
   watchedBytes: number;
 }
 
@@ -69,7 +81,7 @@ export class AgreementSession {
   /** A user keeps the scope when the token is renewed. */
   readonly #scope: string;
   readonly #calls = new Map<number, Call>();
-  readonly #usage: Usage = { request: 0, wait: 0, watch: 0, watchedBytes: 0 };
+  readonly #usage = noUsage();
   /** The reply that each call waits to send, oldest first. */
   readonly #unsent = new Map<Call, { readonly reply: Reply; readonly sent: () => void }>();
   #unconfirmedBytes = 0;
@@ -135,7 +147,7 @@ export class AgreementSession {
     if (message.type === 'cancel') return known && this.#end(known);
     if (known !== undefined) return this.close('Malformed', 'A call id is in use.');
     if (this.#closeIfEnded(id)) return;
-    const call = { id, class: classOf(message), ended: new AbortController(), watchedBytes: 0 };
+    const call = { id, class: classOf(message), ended: new AbortController(), requestBytes: 0, watchedBytes: 0 };
     // This reply is not queued, because no limit would count it. The transport closes if the leaf does not read.
     if (!this.#reserve(call.class, 1)) return this.#send(id, failureOf(overloaded(`open ${call.class} calls`)));
     this.#calls.set(id, call);
@@ -154,6 +166,7 @@ export class AgreementSession {
     if (this.#calls.get(call.id) !== call) return;
     this.#calls.delete(call.id);
     this.#reserve(call.class, -1);
+    this.#reserve('requestBytes', -call.requestBytes);
     this.#reserve('watchedBytes', -call.watchedBytes);
     this.#unsent.get(call)?.sent();
     this.#unsent.delete(call);
@@ -164,7 +177,7 @@ export class AgreementSession {
   async #run(call: Call, message: LeafCall): Promise<void> {
     try {
       if (message.type === 'watch') await this.#watch(call, message.range);
-      else await this.#reply(call, await this.#answer(message, call.ended.signal));
+      else await this.#reply(call, await this.#answer(call, message));
     } catch (error) {
       if (call.ended.signal.aborted) return;
       if (!(error instanceof HearsayError)) {
@@ -178,10 +191,11 @@ export class AgreementSession {
     this.#end(call, false);
   }
 
-  async #answer(message: Exclude<LeafCall, { type: 'watch' }>, signal: AbortSignal): Promise<Reply> {
+  async #answer(call: Call, message: Exclude<LeafCall, { type: 'watch' }>): Promise<Reply> {
+    const { signal } = call.ended;
     const { gateway } = this.#parts;
     if (message.type === 'since') return { type: 'revision', revision: await gateway.since(signal) };
-    if (message.type === 'submit') return { type: 'answer', answer: await this.#submit(message.request, signal) };
+    if (message.type === 'submit') return { type: 'answer', answer: await this.#submit(call, message.request) };
     const { kind, name, after } = message;
     checkRange({ kind, name });
     this.#checkPermitted('read', name);
@@ -189,11 +203,15 @@ export class AgreementSession {
     return { type: 'woken' };
   }
 
-  #submit(request: AgreementRequest, signal: AbortSignal): Promise<Answer> {
-    this.#checkPermitted(permissionOf(request.operation), request.operation.name);
+  #submit(call: Call, request: AgreementRequest): Promise<Answer> {
+    const { operation } = request;
+    this.#checkPermitted(permissionOf(operation), operation.name);
+    const bytes = 'value' in operation ? (operation.value?.length ?? 0) : 0;
+    if (!this.#reserve('requestBytes', bytes)) throw overloaded('bytes in open requests');
+    call.requestBytes = bytes;
     // Whatever id a leaf chooses, it cannot match one of another token, and so neither learn nor block its outcome.
     const id = createHash('sha256').update(`${request.id}${this.#scope}`).digest('hex').slice(0, 32);
-    return this.#parts.gateway.submit({ ...request, id }, signal);
+    return this.#parts.gateway.submit({ ...request, id }, call.ended.signal);
   }
 
   /** While a reply waits for the leaf, the gateway skips the states in between. */
@@ -205,11 +223,11 @@ export class AgreementSession {
     for await (const { revision, rows: all } of this.#parts.gateway.watch(range, signal)) {
       signal.throwIfAborted();
       const rows = all.filter(({ name }) => this.#permits('read', name));
-      const changes = changesBetween(sent ?? [], rows);
-      if (sent !== null && changes.length === 0) continue;
-      const bytes = rows.reduce((sum, row) => sum + bytesOf(row), 0);
+      const bytes = rows.reduce((sum, row) => sum + bytesOf(row), (all.length - rows.length) * HIDDEN_ROW_BYTES);
       if (!this.#reserve('watchedBytes', bytes - call.watchedBytes)) throw overloaded('watched rows');
       call.watchedBytes = bytes;
+      const changes = changesBetween(sent ?? [], rows);
+      if (sent !== null && changes.length === 0) continue;
       sent = rows;
       const parts = splitChanges({ revision, floor: 0, rows: changes, outcomes: [] }, PART_BYTES);
       for (const part of parts) {

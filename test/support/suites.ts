@@ -43,7 +43,7 @@ export const SHARING: readonly string[] = files(`
   browser/primitives browser/seal browser/sha256 client/waits cluster/detector cluster/placement
   collections/collection collections/query crdts/clock crdts/document-log crdts/dot-index crdts/editing crdts/engine
   crdts/error-class crdts/handles crdts/large-clocks crdts/large-counters crdts/positions crdts/record crdts/types
-  coordination/keys coordination/leases coordination/queues
+  coordination/keys coordination/leaf-limits coordination/leases coordination/queues
   crdts/value discovery/seeker e2e/cli/completion e2e/cli/keys e2e/cli/list-types e2e/cli/messages e2e/cli/new
   e2e/cli/node e2e/cli/startup files/files files/server http/cluster http/files http/inspect http/invitations
   http/json-text http/openapi http/origins http/resume http/roles http/sockets inspect/inspect inspect/listing

@@ -58,6 +58,7 @@ export class LeafGateway implements Gateway {
   readonly #scopes = new Map<string, string | undefined>();
   #recent = { revision: 0, ms: -Infinity };
   #requestCount = 0;
+  #waitCount = 0;
   #rights: string | undefined;
   #loaded: Promise<void> | undefined;
   #sweeper: unknown;
@@ -113,7 +114,14 @@ export class LeafGateway implements Gateway {
     this.#check(signal);
     checkRange({ kind, name });
     const channel = (await this.#members.channel(signal, Infinity))!;
-    const reply = await this.#call(channel, { type: 'wait', kind, name, after }, signal);
+    // The member would refuse it too, but a burst of them could overflow the send buffer first.
+    if (this.#waitCount >= OPEN_MAX.wait) {
+      const text = `A leaf can wait for at most ${OPEN_MAX.wait} locks, keys and jobs at once. End some first.`;
+      throw new HearsayError('Overloaded', text);
+    }
+    this.#waitCount++;
+    const call = this.#call(channel, { type: 'wait', kind, name, after }, signal);
+    const reply = await call.finally(() => this.#waitCount--);
     if (this.#isFinal(channel, reply)) throw errorOf(reply);
   }
 

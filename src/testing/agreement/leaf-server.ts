@@ -2,7 +2,7 @@
 import { HearsayError } from '../../../crdts/error.ts';
 import type { Grant } from '../../cluster/grants.ts';
 import type { Gateway } from '../../coordination/gateway.ts';
-import { AgreementSession } from '../../node/agreement-session.ts';
+import { AgreementSession, noUsage } from '../../node/agreement-session.ts';
 import { silent } from '../../node/logger.ts';
 import type { RowRange, ViewedRows } from '../../protocol/agreement.ts';
 import type { Connection } from '../../transport/contract.ts';
@@ -21,7 +21,7 @@ export function serveLeaf(member: Member, connection: Connection, grant: Grant, 
       error: (fields: object) => timeline.fail(new SimulationFailure('Crashed', JSON.stringify(fields))),
     },
     nowMs: () => member.computer.now().monoMs,
-    usage: { request: 0, wait: 0, watch: 0, watchedBytes: 0 },
+    usage: noUsage(),
     refusalOf: () => undefined,
   };
   const watcher = (): void => {
