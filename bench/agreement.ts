@@ -18,6 +18,7 @@ import {
   type Row,
   rowOf,
   withChildren,
+  within,
 } from './harness.ts';
 import { allEqual, type Member, withMembers } from './members.ts';
 import { agreementStatus, fill, initAgreement, replaceHere, start, stop, writeOutstanding } from './peer.ts';
@@ -27,6 +28,7 @@ const LOOK_MS = 20;
 const LOOKS_MAX = 1_500;
 /** Records are generated in portions, so that the bench itself does not pause the leader. */
 const PORTION = 5_000;
+const BULK_MS = 120_000;
 
 export const agreement: Group = { name: 'agreement', run };
 
@@ -35,9 +37,10 @@ async function* run(effort: Effort): AsyncGenerator<Row> {
   if (command === undefined)
     process.stderr.write('agreement: measured without its reference, there is no etcd on PATH. ETCD may name one.\n');
   yield* await withMembers(3, {}, async (members) => {
-    await members[0]?.child.call(initAgreement);
+    await within('turning agreement on', members[0]!.child.call(initAgreement));
     const ordinary = await withMembers(3, {}, (without) => ordinaryWrites(members, without, effort));
-    const bulk = await bulkSync(await leaderFirst(members), effort.isQuick ? 20_000 : 200_000);
+    const ordered = await within('finding the leader', leaderFirst(members));
+    const bulk = await within('the bulk sync', bulkSync(ordered, effort.isQuick ? 20_000 : 200_000), BULK_MS);
     const rows = await withChildren((spawn) => {
       const measure = (etcd: EtcdNode[] | null): Promise<Row[]> =>
         besideEtcd(spawn(CLIENTS), bulk.members, etcd, effort);
@@ -74,7 +77,10 @@ async function ordinaryWrites(
     await allEqual(members);
     return { perS: (1_000 * count) / (performance.now() - beginMs) };
   };
-  const both = { on: () => written(on), off: () => written(off) };
+  const both = {
+    on: () => within('ordinary writes with agreement on', written(on)),
+    off: () => within('ordinary writes with agreement off', written(off)),
+  };
   await inTurns(1, both);
   const figures = await inTurns(rounds, both);
   const head = { name: 'ordinary writes with agreement on and idle', unit: 'writes/s', limit: { atLeast: 0.95 } };
@@ -100,16 +106,19 @@ async function besideEtcd(
   etcd: readonly EtcdNode[] | null,
   { isQuick, rounds }: Effort,
 ): Promise<Row[]> {
-  const [leader, follower] = await leaderFirst(members);
+  const [leader, follower] = await within('finding the leader after the bulk sync', leaderFirst(members));
   const forMs = isQuick ? 500 : 700;
   const rows: Row[] = [];
   for (const width of [WIDTH, 1]) {
+    const phase = `compare-and-set by ${width} clients`;
     const over = (protocol: Protocol, url: string | undefined) => async (): Promise<Figures> =>
-      url === undefined ? {} : client.call(replaceRepeatedly, protocol, url, width, forMs);
+      url === undefined
+        ? {}
+        : within(`${phase} over ${protocol}`, client.call(replaceRepeatedly, protocol, url, width, forMs));
     const measurements = {
       http: over('http', leader.address),
       json: over('etcd-json', etcd?.[0]?.url),
-      library: () => leader.child.call(replaceHere, width, forMs),
+      library: () => within(`${phase} in the library`, leader.child.call(replaceHere, width, forMs)),
       grpc: over('etcd-grpc', etcd?.[0]?.url),
     };
     // Code is not compiled yet in the first round.
@@ -132,7 +141,7 @@ async function besideEtcd(
   const failover = async (kill: () => unknown, protocol: Protocol, url: string): Promise<number> => {
     const beginMs = performance.now();
     await kill();
-    await client.call(firstWrite, protocol, url);
+    await within(`the failover over ${protocol}`, client.call(firstWrite, protocol, url));
     return performance.now() - beginMs;
   };
   const name = 'from killing the leader to the next write';

@@ -3,13 +3,14 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { firstOf } from '../test/support/browser.ts';
-import { withDirectory } from './harness.ts';
+import { withDirectory, within } from './harness.ts';
 import { freePort } from './redis.ts';
 
 export const findEtcd = (): string | undefined => firstOf(process.env['ETCD'], 'etcd');
 
 const LOOK_MS = 50;
 const LOOKS_MAX = 600;
+const STATUS_MS = 2_000;
 
 export interface EtcdNode {
   readonly url: string;
@@ -41,11 +42,11 @@ export function withEtcd<Result>(command: string, work: (nodes: EtcdNode[]) => P
     // Also when the bench is interrupted: before its directory goes.
     process.prependOnceListener('exit', kill);
     try {
-      return await work(await leaderFirst(nodes));
+      return await work(await within('starting etcd', leaderFirst(nodes)));
     } finally {
       process.off('exit', kill);
       kill();
-      await ended;
+      await within('killing etcd', ended);
     }
   });
 }
@@ -61,7 +62,8 @@ async function leaderFirst(nodes: readonly EtcdNode[]): Promise<EtcdNode[]> {
 }
 
 async function isLeader(url: string): Promise<boolean> {
-  const response = await fetch(`${url}/v3/maintenance/status`, { method: 'POST', body: '{}' });
+  const signal = AbortSignal.timeout(STATUS_MS);
+  const response = await fetch(`${url}/v3/maintenance/status`, { method: 'POST', body: '{}', signal });
   const { leader, header } = (await response.json()) as { leader?: string; header: { member_id: string } };
   return leader === header.member_id;
 }

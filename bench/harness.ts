@@ -100,6 +100,23 @@ function medians(all: readonly Figures[]): Figures {
   return Object.fromEntries(keys.map((key) => [key, median(all.map((figures) => figures[key] ?? Number.NaN))]));
 }
 
+/** Several times as long as the longest phase takes on a busy machine. */
+const PHASE_MS = 60_000;
+
+/** Settles like `work`, or rejects after `limitMs` with an error that names the phase. It does not stop the work. */
+export function within<Result>(phase: string, work: Promise<Result>, limitMs = PHASE_MS): Promise<Result> {
+  return new Promise((resolve, reject) => {
+    const timer = setTimeout(() => {
+      const calls = [...unanswered].map(({ name }) => name).join(', ') || 'none';
+      reject(new Error(`${phase} did not finish in ${limitMs / 1_000} s. Unanswered calls to children: ${calls}.`));
+    }, limitMs);
+    void work.then(resolve, reject).finally(() => clearTimeout(timer));
+  });
+}
+
+/** The calls to child processes that are still running. */
+const unanswered = new Set<{ readonly name: string }>();
+
 const IN_CHILD = 'in a child process: ';
 
 /** They end with the bench, also when that is interrupted. */
@@ -128,7 +145,9 @@ export class Child {
     ...args: Args
   ): Promise<Result> {
     const child = this.#process;
-    return new Promise((resolve, reject) => {
+    const call = { name: task.name };
+    unanswered.add(call);
+    return new Promise<Result>((resolve, reject) => {
       if (!child.connected) return reject(new Error(`${task.name} was called in a process that has ended`));
       const ended = (code: number | null): void => reject(new Error(`${task.name} ended its process, status ${code}`));
       child.once('exit', ended);
@@ -138,14 +157,14 @@ export class Child {
         else reject(new Error(IN_CHILD + answer.error));
       });
       child.send({ name: task.name, args });
-    });
+    }).finally(() => unanswered.delete(call));
   }
 
   async end(): Promise<void> {
     if (this.#process.exitCode !== null || this.#process.signalCode !== null) return;
     const ended = new Promise((resolve) => this.#process.once('exit', resolve));
     this.#process.kill('SIGKILL');
-    await ended;
+    await within('killing a child process', ended);
   }
 }
 

@@ -1,6 +1,6 @@
 /** Some nodes of one cluster, each in a process of its own, connected with each other and at rest. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { Child, withDirectory } from './harness.ts';
+import { Child, withDirectory, within } from './harness.ts';
 import { digest, PEER, type PeerOptions, start, synced } from './peer.ts';
 
 /** Between looks at whether all know and have the same. */
@@ -26,9 +26,9 @@ export function withMembers<Result>(
       for (const [i, child] of children.entries()) {
         const join = members[0] === undefined ? [] : [members[0].address];
         const own = { ...options, dir: `${dir}/${i}`, name: `node-${i + 1}`, join };
-        members.push({ child, options: own, address: await child.call(start, own) });
+        members.push({ child, options: own, address: await within(`starting ${own.name}`, child.call(start, own)) });
       }
-      await allEqual(members);
+      await within('the first sync of the members', allEqual(members));
       return await work(members);
     } finally {
       await Promise.all(children.map((child) => child.end()));
