@@ -39,7 +39,7 @@ export class Standing {
   readonly #readyWaiters = new Waiters<symbol>();
   /** Keyed by the sync mark taken at the time of each call. */
   readonly #syncWaiters = new Waiters<{ isReached(): boolean }>();
-  /** A summary of links and members at the last reported change. */
+  /** A summary of links and members at the last reported change. Empty if a listener may know another state. */
   #seen = '';
 
   constructor(config: Config, node: Node, memory?: LeafMemory) {
@@ -76,6 +76,8 @@ export class Standing {
    */
   status(): ReplicaStatus {
     const status = this.#node.status();
+    // A caller that sees an unreported state must also be told when the reported one returns.
+    if (this.#seen !== '' && this.#summaryOf(status) !== this.#seen) this.#seen = '';
     const hasUnsent = status.role === 'leaf' && this.#node.unsentCount() > 0;
     if (hasMember(status.links)) return hasUnsent ? { ...status, sync: 'catching up' } : status;
     return this.isReady && !hasUnsent ? status : { ...status, sync: 'cut off' };
@@ -88,17 +90,18 @@ export class Standing {
   moved(isWatched: boolean): boolean {
     if (!this.isReady) this.#noticeReady();
     for (const mark of this.#syncWaiters.keys()) if (mark.isReached()) this.#syncWaiters.resolve(mark);
-    if (!isWatched) return false;
-    const { links, members, role, sync } = this.#node.status();
-    const seen = [
+    const before = this.#seen;
+    this.#seen = isWatched ? this.#summaryOf(this.#node.status()) : '';
+    return isWatched && this.#seen !== before;
+  }
+
+  #summaryOf({ links, members, role, sync }: ReplicaStatus): string {
+    return [
       sync,
       role === 'leaf' && Object.values(this.leaf()).join(),
       ...links.map(({ link, state }) => `${link} ${state}`),
       ...members.map(({ node, status, peer }) => `${node} ${status} ${peer?.state}`),
     ].join();
-    if (seen === this.#seen) return false;
-    this.#seen = seen;
-    return true;
   }
 
   #noticeReady(): void {

@@ -13,6 +13,7 @@ import { generateKey } from '../../src/auth/key.ts';
 import { createToken } from '../../src/auth/issuer.ts';
 import { silent } from '../../src/node/logger.ts';
 import { Operations } from '../../src/quorum/operations.ts';
+import { Standing } from '../../src/store/standing.ts';
 import { World, type WireNode } from '../support/wire.ts';
 
 const opened: Store[] = [];
@@ -516,6 +517,20 @@ describe('status', () => {
     })();
     await a.close();
     await closing;
+  });
+
+  test.each<[string, (standing: Standing) => unknown]>([
+    ['nobody watched', (standing) => standing.moved(false)],
+    ['only a reader of the status saw', (standing) => standing.status()],
+  ])('a watcher is told of the return to a reported state after a change that %s', (_, notice) => {
+    const link = { link: 1, role: 'member', state: 'equal' };
+    const node = { status: () => ({ role: 'member', links: [link], members: [] }) };
+    const standing = new Standing({ alone: true } as never, node as never);
+    expect(standing.moved(true)).toBe(true);
+    link.state = 'syncing';
+    notice(standing);
+    link.state = 'equal';
+    expect([standing.moved(true), standing.moved(true)]).toEqual([true, false]);
   });
 
   test('says who is suspect, and why', async () => {
