@@ -9,6 +9,7 @@ import type { AgreedRow, RowKind, RowRange } from '../protocol/agreement.ts';
 import { type CallOptions, checkCall } from './checks.ts';
 import type { Environment, Gateway } from './gateway.ts';
 import { Task } from './task.ts';
+import { Turns } from './turns.ts';
 
 /** How long closing waits for holders to stop and release. What is still held then expires by itself. */
 const CLOSE_MS = 1000;
@@ -23,6 +24,7 @@ export interface CoordinationOptions {
 export class Caller {
   readonly environment: Environment;
   readonly owner: string;
+  readonly updates = new Turns();
   readonly #source: Gateway | (() => Promise<Gateway>);
   readonly #guard: (() => void) | undefined;
   readonly #tasks = new Set<Task>();

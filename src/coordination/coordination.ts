@@ -5,6 +5,7 @@
  *     call.ts     one operation and its retries       key.ts     agreed keys
  *     hold.ts     renews and times a grant            lease.ts   locks and leases
  *     caller.ts   shared state, and closing           queue.ts, worker.ts
+ *     turns.ts    orders local updates of a key
  */
 import type { Storable, Value } from '../../crdts/value.ts';
 import { Caller, type CoordinationOptions } from './caller.ts';

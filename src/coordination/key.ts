@@ -6,12 +6,14 @@ import { decodeValue } from '../../crdts/types/register.ts';
 import type { Value } from '../../crdts/value.ts';
 import { checkName } from '../protocol/agreement-check.ts';
 import type { AgreedRow, Outcome } from '../protocol/agreement.ts';
-import { send } from './call.ts';
+import { isOutage, send } from './call.ts';
 import type { Caller } from './caller.ts';
 import { type CallOptions, checkFunction, checkInteger, encoded } from './checks.ts';
 
 /** The default limit of `update`, which may need many rounds on a busy key. */
 const UPDATE_MS = 30_000;
+/** A `change` that takes longer loses its turn, because it may be waiting for a later update of the same key. */
+const CHANGE_MS = 250;
 
 export interface AgreedValue<T> {
   /** Undefined if the key is absent. */
@@ -45,8 +47,8 @@ export interface AgreedKey<T = Value> {
   set(value: T, options?: CallOptions): Promise<number>;
   /**
    * Replaces the value with `change(value)`, atomically. `change` runs again if another caller wrote in between, so it
-   * must have no side effects. If it returns undefined or throws, nothing is written. Throws `Timeout` after
-   * `timeoutMs` (default: 30,000) of conflicts.
+   * must have no side effects. If it returns undefined or throws, nothing is written. Updates of one key by one store
+   * or client take turns. Throws `Timeout` after `timeoutMs` (default: 30,000) of waiting and conflicts.
    */
   update(
     change: (value: T | undefined) => T | undefined | Promise<T | undefined>,
@@ -99,11 +101,15 @@ export function agreedKey<T>(caller: Caller, name: string): AgreedKey<T> {
       const { timeoutMs = UPDATE_MS } = options;
       const task = caller.timedTask(`an update of ${JSON.stringify(name)}`, { timeoutMs, signal: options.signal });
       const each = { signal: task.signal, timeoutMs: options.timeoutMs };
+      const turn = caller.updates.take(name);
       try {
+        await task.race(turn.begun);
         let row = await read(each);
         for (let conflicts = 1; ; conflicts++) {
           const { value, version } = valueOf(row, false);
+          const cancel = task.after(CHANGE_MS, () => turn.end());
           const changed = await task.race(Promise.resolve(change(value)));
+          cancel();
           // `change` may have modified its argument.
           if (changed === undefined) return { value: valueOf(row, false).value, version, isChanged: false };
           const outcome = await put(version, encoded(changed), each);
@@ -113,7 +119,12 @@ export function agreedKey<T>(caller: Caller, name: string): AgreedKey<T> {
           await task.backOff(conflicts - 2, 4, 250);
           row = await read(each);
         }
+      } catch (error) {
+        // In turns, each waiting update would take seconds to find the same outage.
+        turn.end(!task.signal.aborted && isOutage(error));
+        throw error;
       } finally {
+        turn.end();
         task.end();
       }
     },

@@ -1,7 +1,7 @@
 /** Agreed keys, and the retries that every call shares. */
 import { beforeEach, describe, expect, test } from 'vitest';
 import { HearsayError } from '../../crdts/error.ts';
-import type { AgreedKey, Coordination } from '../../src/coordination/coordination.ts';
+import type { AgreedKey, CallOptions, Coordination } from '../../src/coordination/coordination.ts';
 import { collect, executedButLost, observe, type Script, silent, unavailable, Voters } from './harness.ts';
 
 let voters: Voters;
@@ -14,6 +14,8 @@ beforeEach(() => {
 });
 
 const refused: Script = () => ({ type: 'refused', code: 'NotPermitted', message: 'No.' });
+
+const increment = (n = 0): number => n + 1;
 
 describe('a call', () => {
   test('keeps its id and since through an election, and is executed once', async () => {
@@ -149,7 +151,9 @@ describe('an agreed key', () => {
   test('loses no concurrent update', async () => {
     voters = new Voters();
     const counter = voters.connect().agreed<number>('k');
-    const all = observe(Promise.all(Array.from({ length: 30 }, () => counter.update((n = 0) => n + 1))));
+    const all = observe(
+      Promise.all(Array.from({ length: 30 }, () => voters.connect().agreed<number>('k').update(increment))),
+    );
     await voters.clock.run(5000);
     expect(new Set(all.value?.map(({ value }) => value)).size).toBe(30);
     expect((await counter.get()).value).toBe(30);
@@ -179,6 +183,54 @@ describe('an agreed key', () => {
     expect(items.map(({ value }) => value)).toEqual([undefined, 1, undefined]);
     expect([end.state, voters.waits.size]).toEqual(['done', 0]);
     await expect(key.get()).rejects.toMatchObject({ code: 'StorageClosed' });
+  });
+});
+
+describe('updates of one key by one store', () => {
+  const start = (options?: CallOptions) => observe(store.agreed<number>('k').update(increment, options));
+
+  test('take turns in order, with one write each', async () => {
+    voters.script = voters.slow(300);
+    const updates = Array.from({ length: 40 }, () => start());
+    await voters.clock.run(40 * 600);
+    expect(updates.map(({ value }) => value?.value)).toEqual(updates.map((_, i) => i + 1));
+    expect([voters.sent('put').length, voters.clock.timers.size]).toEqual([40, 0]);
+  });
+
+  test('leave the queue on abort, timeout and error, and the others keep their order', async () => {
+    voters.script = voters.slow(100);
+    const controller = new AbortController();
+    const updates = [start(), start({ signal: controller.signal }), start({ timeoutMs: 50 })];
+    updates.push(observe(key.update(() => Promise.reject(new Error('no')))), start());
+    controller.abort(new Error('stopped'));
+    await voters.clock.run(50);
+    expect(updates.map(({ state }) => state)).toEqual(['pending', 'stopped', 'Timeout', 'pending', 'pending']);
+    expect(voters.requests).toHaveLength(1);
+    await voters.clock.run(450);
+    expect(updates.map(({ state }) => state)).toEqual(['done', 'stopped', 'Timeout', 'no', 'done']);
+    expect(voters.sent('put')).toHaveLength(2);
+  });
+
+  test('do not delay another key, and end when the store closes', async () => {
+    voters.next.push(silent);
+    const updates = [start(), start(), observe(store.agreed<number>('other').update(increment))];
+    await voters.clock.run();
+    await store.close();
+    await voters.clock.run();
+    expect(updates.map(({ state }) => state)).toEqual(['StorageClosed', 'StorageClosed', 'done']);
+  });
+
+  test('do not deadlock if a change updates the key itself', async () => {
+    const outer = observe(key.update(async (n) => (n ?? (await key.update(increment)).value!) + 10));
+    await voters.clock.run(250);
+    expect(outer.value?.value).toBe(11);
+  });
+
+  test('report an outage together', async () => {
+    voters.script = unavailable;
+    const updates = Array.from({ length: 5 }, () => start());
+    await voters.clock.run(6000);
+    expect(updates.map(({ state }) => state)).toEqual(Array(5).fill('NoMajority'));
   });
 });
 
