@@ -3,21 +3,16 @@
  * pass the same origin check and handshake as a sync link, and never reach the replica. One timer checks all of them,
  * and runs only while there are any.
  */
-import { HearsayError } from '../../crdts/error.ts';
-import { refusalOf, type TokenCheck } from '../auth/issuer.ts';
 import type { ClusterKey } from '../auth/key.ts';
 import type { Grant } from '../cluster/grants.ts';
-import { isRevoked } from '../cluster/revocations.ts';
 import type { Gateway } from '../coordination/gateway.ts';
 import { AGREEMENT_QUERY } from '../protocol/agreement-leaf.ts';
-import { unhex } from '../protocol/terms.ts';
 import { idle, type Timer } from '../system/timers.ts';
 import type { Connection } from '../transport/contract.ts';
-import { SealListener } from '../transport/seal.ts';
 import { AgreementSession, noUsage, type SessionParts } from './agreement-session.ts';
+import { LeafAdmission } from './leaf-admission.ts';
 import type { Logger } from './logger.ts';
 import type { Node } from './node.ts';
-import { provenOf } from './proven.ts';
 
 const CONNECTIONS_MAX = 8_192;
 /** Each tab has its own connection. A token without a user may be shared by any number of leaves. */
@@ -30,14 +25,12 @@ export const asksForAgreement = (url = ''): boolean => new URLSearchParams(url.s
 
 export class AgreementServer {
   readonly #parts: SessionParts;
-  readonly #isRevoked: TokenCheck['isRevoked'];
-  readonly #listener: SealListener | null;
+  readonly #admission: LeafAdmission;
   readonly #sessions = new Set<AgreementSession>();
   readonly #countsByUser = new Map<string, number>();
   #timer: Timer | undefined;
 
   constructor(node: Node, gateway: Gateway, key: ClusterKey | null, logger: Logger) {
-    const { engine } = node.subject();
     const usage = noUsage();
     this.#parts = {
       node,
@@ -45,34 +38,22 @@ export class AgreementServer {
       logger,
       usage,
       nowMs: () => performance.now(),
-      refusalOf: (grant) => this.#refusalOf(grant),
+      refusalOf: (grant) => this.#admission.refusalOf(grant),
     };
-    this.#isRevoked = (_, token) => isRevoked(engine, token);
-    this.#listener =
-      key &&
-      new SealListener({
-        key,
-        self: () => ({ node: unhex(node.id), cluster: unhex(node.cluster ?? '') }),
-        isRevoked: this.#isRevoked,
-        nowMs: Date.now,
-        opened: (connection) => this.#serve(connection),
-        refused: (error) => logger.warn({ code: error.code, ...error.facts }, error.message),
-      });
+    this.#admission = new LeafAdmission(node, key, logger, (connection, grant) => this.#serve(connection, grant));
   }
 
   /** Takes ownership of the connection. */
   accept(connection: Connection): void {
-    if (this.#listener === null) this.#serve(connection);
-    else this.#listener.accept(connection);
+    this.#admission.accept(connection);
   }
 
   close(): void {
-    this.#listener?.close();
+    this.#admission.close();
     for (const session of this.#sessions) session.close('Closing', 'This node is shutting down.');
   }
 
-  #serve(connection: Connection): void {
-    const grant = provenOf(connection)?.grant;
+  #serve(connection: Connection, grant: Grant | undefined): void {
     const user = grant?.user;
     if (this.#sessions.size >= CONNECTIONS_MAX || this.#countUser(user, 0) >= USER_CONNECTIONS_MAX) {
       return connection.close('Refused', 'Too many agreement connections.');
@@ -96,15 +77,5 @@ export class AgreementServer {
     if (count === 0) this.#countsByUser.delete(user);
     else this.#countsByUser.set(user, count);
     return count;
-  }
-
-  #refusalOf(grant: Grant): HearsayError | undefined {
-    try {
-      return refusalOf(grant, { isRevoked: this.#isRevoked, nowMs: Date.now() });
-    } catch (error) {
-      // A revocation that cannot be read must refuse the request, not crash the node.
-      if (error instanceof HearsayError) return error;
-      throw error;
-    }
   }
 }

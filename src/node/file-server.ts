@@ -7,10 +7,8 @@
  * ends, so that the leaf reconnects with its renewed token.
  */
 import { HearsayError } from '../../crdts/error.ts';
-import { refusalOf, type TokenCheck } from '../auth/issuer.ts';
 import type { ClusterKey } from '../auth/key.ts';
 import { type Grant, writableOf } from '../cluster/grants.ts';
-import { isRevoked } from '../cluster/revocations.ts';
 import {
   decodeFileMessage,
   encodeFileMessage,
@@ -19,14 +17,12 @@ import {
   REQUESTS_MAX,
   requestIn,
 } from '../protocol/files.ts';
-import { unhex } from '../protocol/terms.ts';
 import { idle } from '../system/timers.ts';
 import type { Connection } from '../transport/contract.ts';
-import { SealListener } from '../transport/seal.ts';
 import type { FileContents } from './file-contents.ts';
+import { LeafAdmission } from './leaf-admission.ts';
 import type { Logger } from './logger.ts';
 import type { Node } from './node.ts';
-import { provenOf } from './proven.ts';
 
 /** Each connection holds at most 1 MiB. A leaf closes its connection a few seconds after a transfer. */
 const CONNECTIONS_MAX = 256;
@@ -39,8 +35,7 @@ export class FileServer {
   readonly #node: Node;
   readonly #contents: FileContents;
   readonly #logger: Logger;
-  readonly #isRevoked: TokenCheck['isRevoked'];
-  readonly #listener: SealListener | null;
+  readonly #admission: LeafAdmission;
   readonly #connections = new Set<Connection>();
   /** Includes closed connections whose requests are still running, because those hold memory too. */
   #busyCount = 0;
@@ -49,37 +44,24 @@ export class FileServer {
     this.#node = node;
     this.#contents = contents;
     this.#logger = logger;
-    const { engine } = node.subject();
-    this.#isRevoked = (_, token) => isRevoked(engine, token);
-    this.#listener =
-      key &&
-      new SealListener({
-        key,
-        self: () => ({ node: unhex(node.id), cluster: unhex(node.cluster ?? '') }),
-        isRevoked: this.#isRevoked,
-        nowMs: Date.now,
-        opened: (connection) => this.#serve(connection),
-        refused: (error) => logger.warn({ code: error.code, ...error.facts }, error.message),
-      });
+    this.#admission = new LeafAdmission(node, key, logger, (connection, grant) => this.#serve(connection, grant));
   }
 
   /** Takes ownership of the connection. */
   accept(connection: Connection): void {
-    if (this.#listener === null) this.#serve(connection);
-    else this.#listener.accept(connection);
+    this.#admission.accept(connection);
   }
 
   close(): void {
-    this.#listener?.close();
+    this.#admission.close();
     for (const connection of this.#connections) connection.close('Closing', 'This node is shutting down.');
   }
 
-  #serve(connection: Connection): void {
+  #serve(connection: Connection, grant: Grant | undefined): void {
     if (this.#busyCount >= CONNECTIONS_MAX) return connection.close('Refused', 'Too many file transfers.');
-    const grant = provenOf(connection)?.grant;
     const silence = idle(setTimeout(() => connection.close('Silence', 'No file request arrived.'), SILENCE_MS));
     const closeIfEnded = (): boolean => {
-      const refusal = grant?.user === undefined ? undefined : this.#refusalOf(grant);
+      const refusal = grant?.user === undefined ? undefined : this.#admission.refusalOf(grant);
       if (refusal !== undefined) connection.close(refusal.code, refusal.message);
       return refusal !== undefined;
     };
@@ -136,20 +118,10 @@ export class FileServer {
     const request = requestIn(header);
     if (request === undefined) throw new HearsayError('InvalidRequest', 'Invalid or unknown file request.');
     if (grant === undefined) return request;
-    const refusal = this.#refusalOf(grant);
+    const refusal = this.#admission.refusalOf(grant);
     if (refusal !== undefined) throw refusal;
     const isRead = request.type === 'hashes' || request.type === 'read' || request.type === 'current';
     if ((isRead ? grant.prefixes : writableOf(grant)).some((prefix) => request.key.startsWith(prefix))) return request;
     throw new HearsayError('NotPermitted', "This leaf's token is read-only or does not cover the key.");
-  }
-
-  #refusalOf(grant: Grant): HearsayError | undefined {
-    try {
-      return refusalOf(grant, { isRevoked: this.#isRevoked, nowMs: Date.now() });
-    } catch (error) {
-      // A revocation that cannot be read must refuse the request, not crash the node.
-      if (error instanceof HearsayError) return error;
-      throw error;
-    }
   }
 }
