@@ -2,7 +2,7 @@
 import { PENDING_BYTES_MAX } from '../node/limits.ts';
 import { diskUse } from '../telemetry/disk-use.ts';
 import type { HttpMeter } from '../telemetry/http-meter.ts';
-import type { Observed } from '../telemetry/metrics.ts';
+import type { Observed } from '../telemetry/metrics/observed.ts';
 import type { Storage } from '../storage/contract.ts';
 import type { Node } from '../node/node.ts';
 import type { PeersStatus } from '../node/network.ts';

@@ -9,7 +9,9 @@
 import type * as PromClient from 'prom-client';
 import { HearsayError } from '../../crdts/error.ts';
 import type { Histogram } from './histogram.ts';
-import { METRICS, type Metric, type Observed, type Sample } from './metrics.ts';
+import type { Metric, Sample } from './metrics/metric.ts';
+import type { Observed } from './metrics/observed.ts';
+import { METRICS } from './metrics.ts';
 
 /** Returns the text of a scrape, in the format of `METRICS_CONTENT_TYPE`. */
 export type Exporter = () => Promise<string>;
