@@ -328,13 +328,13 @@ export const SCENARIOS: Readonly<Record<string, (world: World) => Promise<void>>
   /** A leaf moves to a member that lags, which later skips the whole life of a row. Then that member recovers alone. */
   async 'lagging-member'(world) {
     const [a, , , d] = await found(world, 4);
-    const leaf = world.addLeaf(['a/']);
+    const leaf = world.addLeaf(['a/', 'b/']);
     const moveTo = async (member: Member): Promise<void> => {
       leaf.only = member;
       leaf.disconnect();
       await world.sleep(1_500);
     };
-    for (const name of ['a/kept', 'b/kept']) await must(world, a, put(world, name));
+    for (const name of ['a/kept', 'b/kept', 'c/kept']) await must(world, a, put(world, name));
     await moveTo(a);
     const views = new LeafViews(world, leaf, [{ kind: 'key', name: '', isPrefix: true }]);
     isolate(world, d);
@@ -357,6 +357,11 @@ export const SCENARIOS: Readonly<Record<string, (world: World) => Promise<void>>
     world.calm();
     await world.mustServe(10_000, 'after the old voters met the recovered member');
     await must(world, a, put(world, 'a/new'));
+    await views.mustCatchUp();
+
+    // A narrower token takes effect without a member.
+    a.stop(false);
+    leaf.renewToken(['a/']);
     await views.mustCatchUp();
   },
 
