@@ -158,6 +158,16 @@ export class Agreement implements AgreementMachine {
     this.#calls.cancel(null, ticket);
   }
 
+  setLeaving(isLeaving: boolean): void {
+    if (this.#member.isLeaving === isLeaving) return;
+    this.#member.isLeaving = isLeaving;
+    this.#router.advertise(this.#leadership());
+  }
+
+  isPeerLeaving(node: string): boolean {
+    return this.#member.isPeerLeaving(node);
+  }
+
   tick(now: Now): void {
     this.#setTime(now);
     const member = this.#member;

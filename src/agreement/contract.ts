@@ -96,8 +96,9 @@ export interface VoterStatus {
   /**
    * `named`: the table names its current run. `restarted`: it has the named voting state in another run.
    * `wiped`: it is connected without that state. `absent`: it is not connected.
+   * `recovering`: it has promised its vote to a recovery that has not finished, and cannot vote in this table.
    */
-  readonly state: 'named' | 'restarted' | 'wiped' | 'absent';
+  readonly state: 'named' | 'restarted' | 'recovering' | 'wiped' | 'absent';
 }
 
 export interface AgreementStatus {
@@ -135,6 +136,9 @@ export interface AgreementMachine {
   command(ticket: Ticket, command: Command, now: Now): void;
   /** Forgets a call. A request may still be executed. */
   cancel(ticket: Ticket): void;
+  /** A member that is leaving the cluster is not made a voter. The leader learns this before any later call. */
+  setLeaving(isLeaving: boolean): void;
+  isPeerLeaving(node: string): boolean;
   tick(now: Now): void;
   /** Infinity while agreement is off. */
   nextTickMs(): number;

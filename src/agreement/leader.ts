@@ -121,6 +121,7 @@ export class Leader {
       this.resign('a step was not stored in time');
     else this.review();
     if (this.resignation !== null) return;
+    this.#waiters.beat(member.voter.table);
     for (const peer of member.peers.values()) {
       member.offer(peer, { type: 'beat', ballot: this.ballot, wantsReply: this.#replication.replicas.has(peer) });
     }

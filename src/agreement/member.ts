@@ -37,6 +37,7 @@ export class Member {
   /** The effects other than `send`, `persist` and `view` that have not been taken. */
   readonly effects: AgreementEffect[] = [];
   nowMs: number;
+  isLeaving = false;
 
   constructor(options: MachineOptions) {
     this.options = options;
@@ -62,6 +63,11 @@ export class Member {
     const fields = { voter: this.voter.name.id };
     this.log('warn', 'Another process runs with this voter id. This one discards its voting state.', fields);
     this.voter.discard();
+  }
+
+  /** Whether another member has said that it is leaving the cluster. */
+  isPeerLeaving(node: string): boolean {
+    return [...this.peers.values()].some((peer) => peer.node === node && peer.state?.isLeaving === true);
   }
 
   /** Whether the peer has sent something within this many timeouts. */

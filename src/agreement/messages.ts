@@ -20,6 +20,10 @@ export interface State {
   readonly leader: { readonly node: string; readonly ballot: Ballot; readonly founding: string } | null;
   readonly isLeader: boolean;
   readonly view: ViewPosition | null;
+  /** The epoch of its promise. It cannot vote for a table of an earlier one. */
+  readonly epoch: number;
+  /** It is leaving the cluster, and must not be made a voter. */
+  readonly isLeaving: boolean;
 }
 
 export interface ViewPosition {
@@ -161,6 +165,8 @@ const state = struct<State>({
   leader: nullable(struct<NonNullable<State['leader']>>({ node: id, ballot, founding: id })),
   isLeader: flag,
   view: position,
+  epoch: ballotFields.epoch,
+  isLeaving: flag,
 });
 
 const report = struct<Report>({

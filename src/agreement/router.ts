@@ -59,7 +59,8 @@ export class Router {
   }
 
   #currentState(own: LeaderName | null): State {
-    const { voter, foundings, view } = this.#member;
+    const { voter, foundings, view, isLeaving } = this.#member;
+    const { epoch } = voter.promised;
     const leader = own ?? (this.route?.isRelayed === false ? this.route.leader : null);
     const last = this.#state;
     // With a leader, the view moves at every step, and every member follows it anyway.
@@ -68,13 +69,15 @@ export class Router {
       (this.route !== null || (last?.view?.revision ?? 0) === view.revision);
     const isSame =
       last?.voter === voter.name && last.foundings === foundings.known && isSameLeader(last.leader, leader);
-    if (isSame && isSameView) return last;
+    if (isSame && isSameView && last.epoch === epoch && last.isLeaving === isLeaving) return last;
     this.#state = {
       voter: voter.name,
       foundings: foundings.known,
       leader,
       isLeader: own !== null,
       view: view.position,
+      epoch,
+      isLeaving,
     };
     return this.#state;
   }

@@ -1,19 +1,21 @@
 /** Describes agreement as one member sees it. */
 import type { AgreementStatus, VoterStatus } from './contract.ts';
 import type { Member } from './member.ts';
+import type { State } from './messages.ts';
 import type { Route } from './router.ts';
 import type { VoterName } from './terms.ts';
 
 export function statusOf(member: Member, route: Route | null): AgreementStatus {
   const { view, voter } = member;
   const head = view.head ?? voter.head;
-  const running = [voter.name, ...[...member.peers.values()].flatMap(({ state }) => state?.voter ?? [])];
+  const own = { voter: voter.name, epoch: voter.promised.epoch };
+  const running = [own, ...[...member.peers.values()].flatMap(({ state }) => state ?? [])];
   // While the voters change, the old set is the one that is certainly in force.
   const voters = head?.sets.find(({ isFounding }) => !isFounding)?.voters ?? [];
   return {
     state: stateOf(member, route),
     leader: route?.leader.node ?? null,
-    voters: voters.map((named) => ({ node: named.node, state: voterStateOf(named, running) })),
+    voters: voters.map((named) => ({ node: named.node, state: voterStateOf(named, head!.stamp.epoch, running) })),
     isChangingVoters: (head?.sets.length ?? 0) > 1,
     trustDisks: head?.trustDisks ?? false,
     epoch: head?.stamp.epoch ?? 0,
@@ -30,8 +32,14 @@ function stateOf({ isOn, foundings, view }: Member, route: Route | null): Agreem
   return route !== null && view.head?.founding.id === route.leader.founding ? 'available' : 'unavailable';
 }
 
-function voterStateOf(named: VoterName, running: readonly VoterName[]): VoterStatus['state'] {
-  if (running.some(({ run }) => run === named.run)) return 'named';
-  if (running.some(({ id }) => id === named.id)) return 'restarted';
-  return running.some(({ node }) => node === named.node) ? 'wiped' : 'absent';
+function voterStateOf(
+  named: VoterName,
+  epoch: number,
+  running: readonly Pick<State, 'voter' | 'epoch'>[],
+): VoterStatus['state'] {
+  const found =
+    running.find(({ voter }) => voter.run === named.run) ?? running.find(({ voter }) => voter.id === named.id);
+  if (found !== undefined && found.epoch > epoch) return 'recovering';
+  if (found !== undefined) return found.voter.run === named.run ? 'named' : 'restarted';
+  return running.some(({ voter }) => voter.node === named.node) ? 'wiped' : 'absent';
 }

@@ -140,9 +140,15 @@ export class Table {
    * row of that kind and name has changed. A deleted key leaves no trace, so the delete of another key can also count.
    */
   isWaitOver(kind: RowKind, name: string, after: number): boolean {
-    if (kind === 'job') return this.#oldestReady(name) !== null;
+    if (kind === 'job') return this.oldestReady(name) !== null;
     const row = this.#rows.get({ kind, name });
     return kind === 'lease' ? row === null : (row?.version ?? this.#deletedAt) > after;
+  }
+
+  /** The job that the next claim gets. */
+  oldestReady(queue: string): JobRow | null {
+    for (const row of this.#ready.from({ name: queue, added: 0, job: '' })) return row.name === queue ? row : null;
+    return null;
   }
 
   /** Returns what has changed since the last call. Changes that were passed to `apply` are not included. */
@@ -190,7 +196,7 @@ export class Table {
 
   #write(operation: Write): Remembered['result'] {
     const isClaim = operation.type === 'claim';
-    const row = isClaim ? this.#oldestReady(operation.name) : this.#rows.get(targetOf(operation));
+    const row = isClaim ? this.oldestReady(operation.name) : this.#rows.get(targetOf(operation));
     const result = resultOf(operation, row, this.#revision);
     if (result === undefined) return 'failed';
     const next = this.#fitted(row, result);
@@ -218,11 +224,6 @@ export class Table {
     const row = operation.type === 'claim' ? this.#claimed.get(revision) : this.#rows.get(targetOf(operation));
     // An id that is reused for another queue must not reveal the first one's job.
     return { type: 'outcome', isDone: result === 'done', revision, row: row?.name === operation.name ? row : null };
-  }
-
-  #oldestReady(queue: string): JobRow | null {
-    for (const row of this.#ready.from({ name: queue, added: 0, job: '' })) return row.name === queue ? row : null;
-    return null;
   }
 
   #change(id: RowId, row: AgreedRow | null): void {

@@ -123,6 +123,10 @@ export class VoterChanges {
         timeouts: CONNECT_TIMEOUTS,
       };
     }
+    const leaving = voters.find(
+      ({ node }) => !current.some((voter) => voter.node === node) && this.#member.isPeerLeaving(node),
+    );
+    if (leaving !== undefined) return { cause: `member ${leaving.node} is leaving the cluster`, timeouts: 0 };
     if (new Set(voters.map(({ id }) => id)).size < voters.length) {
       return { cause: 'two of the members run from copies of one directory', timeouts: 0 };
     }

@@ -325,6 +325,10 @@ function checkVoters(agreement: DiagnosedAgreement, nameOf: (id: string) => stri
       return [warning(`${who} is not connected.`, `Start it. If it is permanently gone, replace it: ${replace}`)];
     if (voter.state === 'wiped')
       return [bad(`${who} has lost its voting state and cannot vote.`, `Name the voters again: ${replace}`)];
+    if (voter.state === 'recovering') {
+      const again = 'If no recovery is running, repeat it: hearsay agreement recover';
+      return [bad(`${who} has promised its vote to an unfinished recovery and cannot vote.`, again)];
+    }
     if (voter.state !== 'restarted') return [];
     const todo = 'The leader names it within seconds, unless a copy of the node is still running. Stop any copy.';
     return [warning(`${who} has restarted and is not named yet.`, todo)];
@@ -332,7 +336,7 @@ function checkVoters(agreement: DiagnosedAgreement, nameOf: (id: string) => stri
   const named = voters.filter((voter) => voter.state === 'named').length;
   // One more restart would leave no majority of named runs.
   if (state === 'available' && named < voters.length && 2 * (named - 1) <= voters.length) {
-    const isMissing = voters.some((voter) => voter.state === 'absent' || voter.state === 'wiped');
+    const isMissing = voters.some((voter) => voter.state !== 'named' && voter.state !== 'restarted');
     const until = trustDisks || !isMissing ? 'during the restart' : 'until every voter is back, or until a recovery';
     const todo = 'Wait until "hearsay agreement status" shows every voter as named.';
     found.push(warning(`Do not restart another voter now: agreement would stop ${until}.`, todo));

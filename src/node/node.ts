@@ -464,6 +464,10 @@ export class Node {
     return left;
   }
 
+  get isLeaving(): boolean {
+    return this.#leaving.size > 0;
+  }
+
   /** Cancels `leave`. */
   stay(): void {
     this.#run(() => this.#replica.stay(now()));

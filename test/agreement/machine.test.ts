@@ -228,7 +228,60 @@ describe('leases and waits', () => {
   });
 });
 
+describe('the waiters of a queue', () => {
+  function waiting() {
+    const cluster = new Cluster('abcd').init();
+    const worker = cluster.at('d');
+    const tickets = [-1, -2, -3, -4, -5];
+    for (const ticket of tickets) worker.machine.wait(ticket, 'job', 'q', worker.machine.revision, cluster.now);
+    cluster.settle();
+    return {
+      cluster,
+      add: (job: string, delayMs = 0) =>
+        cluster.submit(worker, { type: 'enqueue', name: 'q', job, value: new Uint8Array(1), delayMs, attemptsMax: 9 }),
+      claim: (ttlMs = 60_000) => cluster.ask(worker, { type: 'claim', name: 'q', owner: '', ttlMs }),
+      woken: () => tickets.filter((ticket) => cluster.results.has(ticket)),
+    };
+  }
+
+  it('wake one for each job that is added, falls due or expires', () => {
+    const { cluster, add, claim, woken } = waiting();
+    add('x');
+    add('y');
+    add('delayed', 1000);
+    cluster.settle();
+    expect([claim(), claim(2000)]).toMatchObject([DONE, DONE]);
+    cluster.pass(990);
+    expect(woken()).toEqual([-1, -2]);
+    cluster.pass(10);
+    expect(claim()).toMatchObject(DONE);
+    cluster.pass(1000);
+    expect(claim()).toMatchObject(DONE);
+    cluster.pass(1000);
+    expect(woken()).toEqual([-1, -2, -3, -4]);
+  });
+
+  it('all wake within two heartbeats if the woken one does not claim', () => {
+    const { cluster, add, woken } = waiting();
+    cluster.answerOf(add('x'));
+    expect(woken()).toEqual([-1]);
+    cluster.pass(200);
+    expect(woken()).toHaveLength(5);
+  });
+});
+
 describe('voters', () => {
+  it('does not make a leaving member a voter, unless it stays after all', () => {
+    const cluster = new Cluster('abcd').init();
+    const change = { type: 'voters', voters: nodes('abd') } as const;
+    cluster.at('d').machine.setLeaving(true);
+    cluster.settle();
+    expect(cluster.command(cluster.at('c'), change)).toBe('AgreementRefused');
+    cluster.at('d').machine.setLeaving(false);
+    cluster.settle();
+    expect(cluster.command(cluster.at('c'), change)).toBeNull();
+  });
+
   it('names the new runs during a rolling restart', () => {
     const cluster = new Cluster('abc').init();
     for (const node of 'abc') {
@@ -288,6 +341,21 @@ describe('voters', () => {
 });
 
 describe('recovery', () => {
+  it('shows a voter that promised an interrupted recovery as recovering, until it is repeated', () => {
+    const cluster = new Cluster('abcd').init();
+    const [c, d] = [cluster.at('c'), cluster.at('d')];
+    cluster.ask(d, put('x'));
+    d.isDiskStuck = true;
+    c.machine.command(-1, { type: 'recover', members: nodes('cd') }, cluster.now);
+    cluster.settle();
+    cluster.kill(d);
+    cluster.restart(c);
+    cluster.pass(2000);
+    for (const process of cluster.processes) expect(statesOf(process)).toEqual(['named', 'named', 'recovering']);
+    expect(cluster.command(cluster.at('a'), { type: 'recover', members: nodes('abc') })).toBeNull();
+    for (const process of cluster.processes) expect(statesOf(process)).toEqual(NAMED);
+  });
+
   it('continues from the newest table with higher tokens, and takes back a returning voter as a member', () => {
     const cluster = new Cluster('abcd').init();
     const token = revisionOf(cluster.ask(cluster.leader, acquire('lock', 60_000)));

@@ -250,6 +250,7 @@ test('the doctor names each problem of agreement', async () => {
   expect(found({ trustDisks: true }, 'named named absent')).toEqual(like(/v2/, /Do not restart.*during the restart/));
   expect(found({}, 'named named restarted')).toEqual(like(/v2 has restarted/, /Do not restart/));
   expect(found({}, 'named named named named wiped')).toEqual(like(/^bad.*v4 has lost its voting state/));
+  expect(found({}, 'named named recovering')).toEqual(like(/^bad.*v2.*unfinished recovery/, /until every voter/));
   expect(found({ state: 'unavailable', leader: null }, 'named absent')).toEqual(like(/^bad.*no leader/, /v1/));
   expect(found({ state: 'conflict' })).toEqual(like(/^bad.*founded twice/));
   expect(found({ bytes: 7 * 2 ** 20 })).toEqual(like(/87% full/));

@@ -10,7 +10,7 @@ import { CALLS_MAX } from '../../src/node/agreement/gateway.ts';
 import { Lanes } from '../../src/node/agreement/lanes.ts';
 import { VIEW_KEY } from '../../src/node/agreement/saved-view.ts';
 import { VOTING_FILE, VotingFile } from '../../src/node/agreement/voting-file.ts';
-import type { Node } from '../../src/node/node.ts';
+import { Node } from '../../src/node/node.ts';
 import { openLmdb } from '../../src/storage/lmdb/lmdb.ts';
 import type { ObserverSlot } from '../../src/store/observer.ts';
 import type { Connection } from '../../src/transport/contract.ts';
@@ -91,6 +91,18 @@ describe('while agreement is off', () => {
     expect(b.agreement.status().state).toBe('off');
   });
 
+  test('init names the limit in a cluster too large for a full mesh', async () => {
+    const store = await openStore({ storage: 'memory' });
+    const ids = Array.from({ length: 50 }, (_, i) => String(i).padStart(32, '0'));
+    const memberIds = vi.spyOn(Node.prototype, 'memberIds').mockReturnValue(new Set(ids));
+    later(() => memberIds.mockRestore());
+    await expect(store.agreement.init()).rejects.toMatchObject({
+      code: 'AgreementRefused',
+      message: expect.stringContaining('all 51 members'),
+      facts: { limit: 50 },
+    });
+  });
+
   test('a leaf has no operator', async () => {
     const leaf = await openStore({ storage: 'memory', role: 'leaf', interests: [''] });
     await expect(leaf.agreement.init()).rejects.toMatchObject({ code: 'NotPermitted' });
@@ -133,6 +145,19 @@ describe('members that agree', () => {
     await eventually(() => a.remove(idOf(d), { isForced: true }));
   });
 
+  test.each([
+    ['two voters', 3, [0, 1]],
+    ['two voters beside a spare member', 4, [1, 2]],
+    ['a voter and its successor', 4, [2, 3]],
+  ])('%s leave at once, and exactly the others remain as voters', async (_, count, leaving) => {
+    const stores = await cluster(count, { dir: undefined, storage: 'memory' });
+    await stores[0].agreement.init({ voters: stores.slice(0, 3).map(idOf) });
+    const staying = stores.filter((__, i) => !leaving.includes(i));
+    await Promise.all(leaving.map((i) => stores[i]!.leave(PATIENT)));
+    await staying[0]!.agreed('x').set(1, PATIENT);
+    expect(statesOf(staying[0]!)).toEqual(Object.fromEntries(staying.map((store) => [idOf(store), 'named'])));
+  });
+
   test('without a majority a voter cannot leave, and the survivor recovers with higher versions', async () => {
     const [a, b, c] = await cluster(3);
     await a.agreement.init();
@@ -141,7 +166,7 @@ describe('members that agree', () => {
     await Promise.all([b.close(), c.close()]);
     await expect(a.leave({ timeoutMs: 100 })).rejects.toMatchObject({
       code: 'LeaveFailed',
-      message: expect.stringContaining('its vote'),
+      message: expect.stringMatching(/its vote.*hearsay agreement voters/),
     });
     await expect(a.agreement.recover({ absent: [idOf(a)] })).rejects.toMatchObject({ code: 'AgreementRefused' });
     await a.agreement.recover({ absent: [idOf(b), idOf(c)] });
@@ -164,6 +189,7 @@ describe('members that agree', () => {
     await eventually(() => expect(c.agreement.status().failure?.code).toBe('StorageFull'));
     expect(errors).toEqual(['agreement has stopped on this member']);
     await expect(c.agreed('x').get({ timeoutMs: 50 })).rejects.toMatchObject({ code: 'NoMajority' });
+    await expect(c.leave()).rejects.toThrow('hearsay agreement voters');
     await b.agreed('x').set(2, PATIENT);
     await eventually(() => expect(statesOf(a)[idOf(c)]).toBe('absent'));
     await c

@@ -82,7 +82,9 @@ describe('a rule that is left out is noticed', () => {
   test('the linearizability check alone notices a write that is executed twice', { timeout }, async () => {
     const { patches } = AGREEMENT_MUTANTS.find(({ rule }) => rule === 'floor') as AgreementMutant;
     const withoutLedger = ['testing/agreement/ledger', 'hasIslands = false', 'hasIslands = true'] as const;
-    const mutated = await loadMutant({ rule: 'floor', profile: 'retries', patches: [...patches, withoutLedger] });
+    const withoutCount = ['testing/agreement/workload', 'count > done + unknown', 'false'] as const;
+    const all = [...patches, withoutLedger, withoutCount];
+    const mutated = await loadMutant({ rule: 'floor', profile: 'retries', patches: all });
     const { failures } = await mutated.simulateAgreement({ seed: 1, runs: RUNS_MAX, profile: 'retries' });
     expect(failures.map(({ code }) => code)).toEqual(['NotLinearizable']);
   });

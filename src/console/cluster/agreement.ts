@@ -5,7 +5,7 @@ import { checkAgreement, TABLE_BYTES_MAX } from '../../http/diagnosis.ts';
 import { formatBytes, formatCount, formatDuration, plural } from '../format.ts';
 import { html } from '../html.ts';
 
-const TONES = { named: 'good', restarted: 'warn', absent: 'bad', wiped: 'bad' } as const;
+const TONES = { named: 'good', restarted: 'warn', recovering: 'bad', absent: 'bad', wiped: 'bad' } as const;
 
 /** Renders nothing while agreement is off. */
 export function Agreement({ status }: { readonly status: Status }): VNode | null {

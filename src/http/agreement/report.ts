@@ -11,7 +11,7 @@ export const REPORT = object(
   {
     state: oneOf('off', 'available', 'unavailable', 'conflict'),
     leader: orNull(ID),
-    voters: list(object({ node: ID, state: oneOf('named', 'restarted', 'wiped', 'absent') })),
+    voters: list(object({ node: ID, state: oneOf('named', 'restarted', 'recovering', 'wiped', 'absent') })),
     isChangingVoters: BOOLEAN,
     trustDisks: BOOLEAN,
     epoch: COUNT,

@@ -68,6 +68,7 @@ export class Driver {
   #id: string;
   #failure: HearsayError | null = null;
   #isClosed = false;
+  #handOverCount = 0;
 
   readonly #calls = new Waiters<Ticket, Result>((ticket) => this.#run((machine) => machine.cancel(ticket)));
   #ticketCount = 0;
@@ -166,7 +167,7 @@ export class Driver {
   }
 
   /** The machine, for reading only. */
-  get state(): Pick<AgreementMachine, 'revision' | 'rows' | 'status'> {
+  get state(): Pick<AgreementMachine, 'revision' | 'rows' | 'status' | 'isPeerLeaving'> {
     if (!this.#isClosed && this.#id !== this.#node.id) this.#run(() => {});
     return this.#machine;
   }
@@ -196,6 +197,17 @@ export class Driver {
     throw (
       this.failure ?? new HearsayError('AgreementRefused', 'This node took a new id. Check the status and try again.')
     );
+  }
+
+  /** Keeps this member from being made a voter while `work` runs, and then for as long as the node is leaving. */
+  async whileLeaving<Value>(work: () => Promise<Value>): Promise<Value> {
+    this.#handOverCount++;
+    this.#run((machine) => machine.setLeaving(true));
+    try {
+      return await work();
+    } finally {
+      this.#handOverCount--;
+    }
   }
 
   /** Calls `listener` after each change of the view, until the returned function is called. */
@@ -253,6 +265,7 @@ export class Driver {
   #turn(): void {
     this.#attempt(() => {
       this.lanes.prune();
+      this.#machine.setLeaving(this.#handOverCount > 0 || this.#node.isLeaving);
       for (const effect of this.#machine.takeEffects(now())) this.#carryOut(effect);
       this.#setTimer();
     });

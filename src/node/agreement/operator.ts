@@ -1,9 +1,11 @@
 /** `store.agreement` on a member, and what leaving and removing a member mean for its vote. */
+import { randomBytes } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { HearsayError, hasCode } from '../../../crdts/error.ts';
 import type { AgreementOperator, AgreementReport, InitOptions, RecoverOptions } from '../../coordination/operator.ts';
 import { VOTERS_MAX } from '../../protocol/agreement.ts';
 import { check, checkNames } from '../checks.ts';
+import { FULL_MESH_MAX } from '../neighbours.ts';
 import type { Node } from '../node.ts';
 import type { WaitOptions } from '../waiters.ts';
 import { closedError, type Driver } from './driver.ts';
@@ -19,6 +21,8 @@ const LEAVE_MS = 30_000;
 const NAMED_MAX = 10;
 
 const CHOOSE_VOTERS = 'Start the absent voters, or choose others with "hearsay agreement voters".';
+const STOPPED =
+  'Agreement has stopped on it. On another member, choose voters without it with "hearsay agreement voters". Then restart it and leave again.';
 
 const OBSTACLES = {
   absent: 'is not connected',
@@ -44,10 +48,12 @@ export class Operator implements AgreementOperator {
     const { voters, trustDisks = false } = options;
     if (voters !== undefined) checkVoters(voters);
     check('trustDisks', trustDisks, typeof trustDisks === 'boolean', 'true or false');
+    this.#refuseLargeCluster();
     const isKnown = (): boolean => this.#node.quorum.memberCount !== null;
     await this.#awaitLinks(() => isKnown() && this.#areConnected(this.#members()));
     if (!isKnown())
       throw refusal('Cannot turn agreement on: this node has not reached its cluster, so it may not know all members.');
+    this.#refuseLargeCluster();
     const members = this.#members();
     this.#refuseMissing(members, 'Cannot turn agreement on without every member', 'Or remove members that are gone.');
     if (voters !== undefined) refuseOthers(voters, members, 'is not a current member');
@@ -92,10 +98,30 @@ export class Operator implements AgreementOperator {
 
   /**
    * Passes this member's vote to another member, or gives it up if all others vote already. Returns the options for the
-   * rest of leaving, or undefined at once if it has no vote. Rejects with `LeaveFailed` or the signal's reason.
+   * rest of leaving, or undefined at once if it has no vote and cannot be given one.
+   * Rejects with `LeaveFailed` or the signal's reason.
    */
   handOver(options: WaitOptions): Promise<WaitOptions> | undefined {
-    return this.#isVoter(this.#node.id) ? this.#handOver(options) : undefined;
+    if (!this.#isVoter(this.#node.id) && !this.#isAvailable()) return undefined;
+    return this.#driver.whileLeaving(() => this.#handOver(options));
+  }
+
+  #isAvailable(): boolean {
+    const driver = this.#driver;
+    return driver.failure === null && !driver.isClosed && driver.state.status().state === 'available';
+  }
+
+  /**
+   * Returns a revision after which no leader makes this member a voter, or 0 if there is no leader. Another leaving
+   * member may have chosen this one just before. The view at that revision shows it.
+   */
+  async #lastChosenAt(signal: AbortSignal): Promise<number> {
+    const operation = { type: 'read', kind: 'key', name: 'leave' } as const;
+    const request = { id: randomBytes(16).toString('hex'), since: 0, operation };
+    const answer = await this.#driver
+      .call((machine, ticket, at) => machine.submit(ticket, request, at), signal)
+      .catch(() => null);
+    return answer && 'revision' in answer ? answer.revision : 0;
   }
 
   async #handOver({ timeoutMs = LEAVE_MS, signal }: WaitOptions): Promise<WaitOptions> {
@@ -103,42 +129,50 @@ export class Operator implements AgreementOperator {
     const timeout = AbortSignal.timeout(Math.min(Math.ceil(timeoutMs), 2 ** 31 - 1));
     const either = signal === undefined ? timeout : AbortSignal.any([signal, timeout]);
     let reason = 'The voters did not answer.';
-    while (this.#isVoter(this.#node.id)) {
+    const revision = await this.#lastChosenAt(either);
+    const { state } = this.#driver;
+    const mayVote = (): boolean =>
+      this.#isVoter(this.#node.id) ||
+      (this.#isAvailable() && (state.revision < revision || state.status().isChangingVoters));
+    while (mayVote()) {
       signal?.throwIfAborted();
-      const { failure } = this.#driver;
-      if (failure !== null)
-        throw leaveFailed('Agreement has stopped on it. Change the voters on another member first.');
+      if (this.#driver.failure !== null) throw leaveFailed(STOPPED);
       if (timeout.aborted) throw leaveFailed(`${reason} ${CHOOSE_VOTERS}`);
-      try {
-        const voters = this.#successors();
-        if (voters.length === 0) throw refusal('No other member is connected.');
-        await this.#driver.command({ type: 'voters', voters }, either);
-      } catch (error) {
-        if (hasCode(error, ['StorageClosed'])) throw error;
-        if (error instanceof HearsayError) reason = error.message;
-      }
-      if (this.#isVoter(this.#node.id)) await sleep(RETRY_MS);
+      if (this.#isVoter(this.#node.id)) reason = (await this.#askForSuccessors(either)) ?? reason;
+      if (mayVote()) await sleep(RETRY_MS);
     }
     return { signal, timeoutMs: Math.max(1, Math.round(endMs - performance.now())) };
   }
 
-  /** The voters without this node. A member that is up and connected takes its place, if there is one. */
+  /** Returns the reason if it is refused. */
+  async #askForSuccessors(signal: AbortSignal): Promise<string | null> {
+    const voters = this.#successors();
+    if (voters.length === 0) return 'No other member is connected and staying.';
+    try {
+      await this.#driver.command({ type: 'voters', voters }, signal);
+      return null;
+    } catch (error) {
+      if (hasCode(error, ['StorageClosed'])) throw error;
+      return error instanceof HearsayError ? error.message : null;
+    }
+  }
+
+  /** The voters without this node. A member that is up, connected and staying takes its place, if there is one. */
   #successors(): string[] {
     const current = this.#members();
     const named = this.#driver.state.status().voters.map(({ node }) => node);
     const others = named.filter((id) => id !== this.#node.id && current.includes(id));
-    const next = this.#node
-      .members()
-      .find(
-        ({ node, status }) => status === 'up' && !named.includes(node) && this.#driver.lanes.reachOf(node) === 'open',
-      );
+    const { lanes, state } = this.#driver;
+    const isFit = (node: string): boolean =>
+      !named.includes(node) && lanes.reachOf(node) === 'open' && !state.isPeerLeaving(node);
+    const next = this.#node.members().find(({ node, status }) => status === 'up' && isFit(node));
     return (next === undefined ? others : [...others, next.node]).slice(0, VOTERS_MAX);
   }
 
   /** Throws `AgreementRefused` for a voter that a quorum can still replace. */
   checkRemoval(node: string): void {
     if (node === this.#node.id || !this.#isVoter(node)) return;
-    if (this.#driver.failure !== null || this.#driver.state.status().state !== 'available') return;
+    if (!this.#isAvailable()) return;
     const text = `${this.#nameOf(node)} is a voter. Choose voters without it with "hearsay agreement voters", then remove it.`;
     throw new HearsayError('AgreementRefused', text, { node });
   }
@@ -165,6 +199,17 @@ export class Operator implements AgreementOperator {
     await this.#node.flush();
     for (let waitedMs = 0; waitedMs < CONNECT_MS && !areThere(); waitedMs += RETRY_MS) await sleep(RETRY_MS);
     this.#checkRunning();
+  }
+
+  /** Above `FULL_MESH_MAX`, waiting does not help: a node dials only some of the members. */
+  #refuseLargeCluster(): void {
+    this.#checkRunning();
+    const members = this.#members();
+    if (members.length <= FULL_MESH_MAX || this.#areConnected(members)) return;
+    const text =
+      `Cannot turn agreement on: it needs a link to all ${members.length} members, and above ${FULL_MESH_MAX} a node dials only some. ` +
+      `Run it on a member that has every other member's address in "join", or with at most ${FULL_MESH_MAX} members.`;
+    throw new HearsayError('AgreementRefused', text, { limit: FULL_MESH_MAX });
   }
 
   #refuseMissing(members: readonly string[], what: string, advice: string): void {

@@ -12,6 +12,7 @@ import { Reader, refuseUnless, Writer } from '../../../crdts/bytes.ts';
 import type { Key, OrderedStore } from '../../../crdts/store.ts';
 import type { SavedView } from '../../agreement/contract.ts';
 import { keyOf } from '../../agreement/table-rows.ts';
+import { isAscii } from '../../protocol/agreement-check.ts';
 import { readRow, writeRow } from '../../protocol/agreement-codec.ts';
 import type { AgreedRow, RowChange, RowId } from '../../protocol/agreement.ts';
 import { idle, type Timer } from '../../system/timers.ts';
@@ -108,23 +109,32 @@ export function writeView(
     count += Number(row !== null) - Number(store.get(key) !== undefined);
     if (row === null) store.delete(key);
     else {
-      writeRow(writer.reset(), row);
-      store.put(key, checksummed(writer));
+      writeRow(begin(), row);
+      store.put(key, checksummed());
     }
   }
-  writer.reset().varint(count);
+  begin().varint(count);
   writer.blob(head);
-  store.put(VIEW_KEY, checksummed(writer));
+  store.put(VIEW_KEY, checksummed());
   return count;
 }
 
 const writer = new Writer();
 
-const storedKeyOf = (id: RowId): Key => VIEW_KEY + Buffer.from(keyOf(id)).toString('latin1');
+function storedKeyOf(id: RowId): Key {
+  const key = keyOf(id);
+  return VIEW_KEY + (isAscii(key) ? key : Buffer.from(key).toString('latin1'));
+}
 
-function checksummed(written: Writer): Uint8Array {
-  const bytes = new Uint8Array(4 + written.length);
-  bytes.set(written.view(), 4);
-  new DataView(bytes.buffer).setUint32(0, crc32(written.view()));
+/** Starts a value, with room for its checksum. */
+function begin(): Writer {
+  writer.reset().byteString('\0\0\0\0');
+  return writer;
+}
+
+function checksummed(): Uint8Array {
+  const bytes = writer.finish();
+  const checksum = crc32(bytes.subarray(4));
+  for (let i = 0; i < 4; i++) bytes[i] = checksum >>> (24 - 8 * i);
   return bytes;
 }

@@ -28,11 +28,11 @@ export const AGREEMENT: readonly Metric[] = [
   ),
   gauge(
     'agreement_voters',
-    'Voters by state, as this node sees them: named, restarted, wiped or absent. All should be named.',
+    'Voters by state, as this node sees them: named, restarted, recovering, wiped or absent. All should be named.',
     ofAgreement(({ voters }) =>
       countBy(
         'state',
-        ['named', 'restarted', 'wiped', 'absent'],
+        ['named', 'restarted', 'recovering', 'wiped', 'absent'],
         voters.map(({ state }) => state),
       ),
     ),
