@@ -4,15 +4,18 @@
  */
 
 import { randomInt } from 'node:crypto';
-import { defineConfig } from 'vitest/config';
+import { dirname, join, relative, resolve } from 'node:path';
+import { defineConfig, type Plugin } from 'vitest/config';
 import { BaseSequencer, type TestSpecification } from 'vitest/node';
-import { ALL, FULL, LONG, SHARING } from './test/support/suites.ts';
+import { ALL, FULL, LONG, MOCKING, SHARING } from './test/support/suites.ts';
 
 interface Plan {
   readonly files: readonly string[];
   readonly effort: number;
   readonly seed: number;
 }
+
+type Project = 'isolated' | 'mocking' | 'shared';
 
 function planOf(mode: string): Plan {
   if (mode === 'full') return { files: FULL, effort: 2, seed: 1 };
@@ -35,6 +38,25 @@ class LongFirst extends BaseSequencer {
   }
 }
 
+/** The modes whose npm scripts build first. In any other mode, dist/ may be stale. */
+const BUILDING_MODES = ['quick', 'full', 'explore'];
+/** The sources that tsconfig.build.json compiles one by one. */
+const COMPILED = /^(crdts|src(?![\\/](browser|console)[\\/]))[\\/].*\.ts$/;
+
+/**
+ * Resolves imports of the library to its compiled files, which Node then loads itself. Vite's module runner takes about three times as
+ * long to load them, and reads every imported name through a getter.
+ */
+const compiled: Plugin = {
+  name: 'compiled',
+  enforce: 'pre',
+  resolveId(source, importer) {
+    if (importer === undefined || !source.startsWith('.')) return null;
+    const file = relative(import.meta.dirname, resolve(dirname(importer), source));
+    return COMPILED.test(file) ? join(import.meta.dirname, 'dist', file.replace(/\.ts$/, '.js')) : null;
+  },
+};
+
 export default defineConfig(({ mode }) => {
   const { files, effort, seed } = planOf(mode);
   const env = {
@@ -48,17 +70,20 @@ export default defineConfig(({ mode }) => {
     console.log(
       `To repeat this run, set HEARSAY_TEST_SEED=${env.HEARSAY_TEST_SEED} HEARSAY_TEST_EFFORT=${env.HEARSAY_TEST_EFFORT}`,
     );
-  const project = (name: string, isolate: boolean) => ({
+  const projectOf = (file: string): Project =>
+    MOCKING.includes(file) ? 'mocking' : SHARING.includes(file) ? 'shared' : 'isolated';
+  const project = (name: Project) => ({
+    plugins: BUILDING_MODES.includes(mode) && name !== 'mocking' ? [compiled] : [],
     test: {
       name,
-      isolate,
-      include: files.filter((file) => SHARING.includes(file) !== isolate),
+      isolate: name !== 'shared',
+      include: files.filter((file) => projectOf(file) === name),
       env,
       setupFiles: ['test/support/setup.ts'],
       // Processes, not threads: a native addon or a test that kills its process must not take its neighbours along.
       pool: 'forks',
       // Each mutant is a finished bundle. Vite would take longer to transform it than the simulator takes to catch it.
-      server: { deps: { external: [/\/hearsay-mutants-/] } },
+      server: { deps: { external: [/\/hearsay-mutants-/, /\/dist\/(crdts|src)\//] } },
       // Most tests need milliseconds, and those that start processes some seconds; on a busy machine ten times as much.
       // A higher effort gets more time.
       testTimeout: 60_000 * (3 + Number(env.HEARSAY_TEST_EFFORT)),
@@ -67,7 +92,7 @@ export default defineConfig(({ mode }) => {
   });
   return {
     test: {
-      projects: [project('isolated', true), project('shared', false)],
+      projects: [project('isolated'), project('mocking'), project('shared')],
       sequence: { sequencer: LongFirst },
       // The long scenarios spend much of their time waiting, so a third worker keeps two cores busy. Many more would starve the
       // heartbeats of the nodes that tests start.

@@ -1,10 +1,10 @@
 /** An error is known by its class, whichever copy of the package it comes from. */
-import { fileURLToPath } from 'node:url';
 import { expect, test } from 'vitest';
 import { HearsayError } from '../../crdts/error.ts';
 import { MethodNotAllowed } from '../../src/http/routes.ts';
 
-const BUILT = fileURLToPath(new URL('../../dist/crdts/error.js', import.meta.url));
+/** The query makes it a second copy, even if the imports above are resolved to dist/ too (vitest.config.ts). */
+const BUILT = new URL('../../dist/crdts/error.js?copy', import.meta.url).href;
 
 test('instanceof knows an error of another copy', async () => {
   const copy = (await import(/* @vite-ignore */ BUILT)) as { readonly HearsayError: typeof HearsayError };

@@ -39,6 +39,8 @@ export const LONG: readonly string[] = files(`
  * They must change no global state: no stubs, no fake timers, no package that registers itself. Vitest restores spies after each file.
  */
 export const SHARING: readonly string[] = files(`
+  agreement/machine agreement/machine-parts agreement/table console/cluster console/devices console/frame console/health
+  crdts/list crdts/list-gaps http/operator http/shortcuts http/topology protocol/agreement-codec
   auth/keys-and-tokens auth/user-tokens backup/backup backup/maintenance bin/progress bin/text browser/msgpack
   browser/primitives browser/seal browser/sha256 client/waits cluster/detector cluster/placement
   collections/collection collections/query crdts/clock crdts/document-log crdts/dot-index crdts/editing crdts/engine
@@ -59,6 +61,11 @@ export const SHARING: readonly string[] = files(`
   testing/linearizability testing/test-agreement
   transport/admissions transport/noise transport/stream transport/tls
 `);
+
+/** Files that replace modules. Vitest can only do that in the sources, so these files never run against dist/. */
+export const MOCKING: readonly string[] = ALL.filter((file) =>
+  /\bvi\.(mock|doMock|resetModules)\(/.test(readFileSync(new URL(file, root), 'utf8')),
+);
 
 /** Whether `file`, or a file of test/ that it imports, takes more than the seed from effort.ts. */
 function scales(file: string, seen = new Set<string>()): boolean {
