@@ -39,6 +39,7 @@ const ROOMS = [
   'src/inspect/',
   'src/agreement/',
   'src/replica/',
+  'src/spaces/',
   'src/system/',
   'src/storage/',
   'src/auth/',
@@ -64,7 +65,7 @@ const ROOMS = [
   'src/index.ts',
 ] as const;
 /** Up to here everything is pure and synchronous: time and luck are arguments. */
-const LAST_PURE = ROOMS.indexOf('src/replica/');
+const LAST_PURE = ROOMS.indexOf('src/spaces/');
 /** What a web page runs. Nothing of Node may be in it, or in what it imports. */
 const IN_A_PAGE = 'src/browser/';
 /** These speak to the public API only, and see nothing of each other. */

@@ -1,0 +1,89 @@
+/**
+ * Anti-entropy for spaces that are not loaded. Members that agree exchange one small message each way, however many
+ * spaces they hold.
+ *
+ *     summary ──▶ settings are merged
+ *             ──▶ holder lists differ: the groups that differ are sent
+ *             ──▶ the slots that both hold differ: their sums are sent ──▶ each slot that differs is fetched
+ */
+import { type ControlMessage, LIST_GROUPS } from '../protocol/spaces.ts';
+import { jittered } from '../sync/core.ts';
+import type { CopiesParts } from './copies.ts';
+import type { Fetching } from './fetching.ts';
+import type { Slot } from './lists.ts';
+import type { Peer } from './peer.ts';
+
+export interface ComparingParts extends CopiesParts {
+  readonly fetching: Fetching;
+}
+
+export class Comparing {
+  readonly #parts: ComparingParts;
+  #nextMs = 0;
+
+  constructor(parts: ComparingParts) {
+    this.#parts = parts;
+  }
+
+  /** Sends a summary now: to one member, or to all. */
+  hurry(peers: readonly Peer[] = this.#parts.peers.all()): void {
+    for (const peer of peers) peer.summaryMs = 0;
+    this.#nextMs = 0;
+  }
+
+  advance(): void {
+    const { context, lists, owners, peers } = this.#parts;
+    const { monoMs } = context.now;
+    if (monoMs < this.#nextMs) return;
+    this.#nextMs = Number.POSITIVE_INFINITY;
+    const { settings } = owners;
+    if (settings === null) return;
+    const hashes = lists.hashes();
+    for (const peer of peers.all()) {
+      if (monoMs >= peer.summaryMs) {
+        peer.summaryMs = monoMs + jittered(context.limits.compareMs, 0.2, context.options.random);
+        const sums = this.#sumOf(this.#sharedWith(peer));
+        context.afterDurable(() => peer.say({ type: 'summary', ...settings, lists: hashes, sums }));
+      }
+      this.#nextMs = Math.min(this.#nextMs, peer.summaryMs);
+    }
+  }
+
+  nextMs(): number {
+    return this.#nextMs;
+  }
+
+  #sharedWith({ node }: Peer): Slot[] {
+    const { lists } = this.#parts;
+    return lists.slots.filter((slot) => lists.isListed(slot) && lists.isListed(slot, node));
+  }
+
+  #sumOf(slots: readonly Slot[]): bigint {
+    const { sums } = this.#parts.directory;
+    return slots.reduce((sum, { number }) => sum ^ (sums[number] as bigint), 0n);
+  }
+
+  summarised(peer: Peer, summary: Extract<ControlMessage, { type: 'summary' }>): void {
+    const { directory, lists, owners } = this.#parts;
+    owners.merge(summary);
+    const differs = lists.hashes().map((hash, group) => hash !== summary.lists[group]);
+    for (const slot of lists.slots) if (differs[slot.number % LIST_GROUPS] === true) lists.send(peer, slot);
+    const shared = this.#sharedWith(peer);
+    if (!differs.includes(true) && this.#sumOf(shared) === summary.sums)
+      for (const slot of shared) this.#equal(slot, peer);
+    else peer.say({ type: 'sums', sums: shared.map(({ number }) => [number, directory.sums[number] as bigint]) });
+  }
+
+  summed(peer: Peer, { sums }: Extract<ControlMessage, { type: 'sums' }>): void {
+    const { directory, fetching, lists } = this.#parts;
+    for (const [number, sum] of sums) {
+      const slot = lists.at(number);
+      if (sum === directory.sums[number]) this.#equal(slot, peer);
+      else if (lists.isListed(slot)) fetching.want(slot, peer.node);
+    }
+  }
+
+  #equal(slot: Slot, { node }: Peer): void {
+    slot.hasCompared ||= this.#parts.lists.isListed(slot) && slot.quorums?.serving.has(node) === true;
+  }
+}

@@ -1,0 +1,126 @@
+/**
+ * Moves this member's entry in each holder list towards what its own view of the owners asks for.
+ *
+ *     it is an owner      released ──▶ pending ──has fetched the slot from a read quorum──▶ ready ◀── draining
+ *     it is not an owner  ready ──▶ draining ──N other ready holders have the same list──▶ released ◀── pending
+ *
+ * Releasing moves no data. The slot's spaces become guest copies, and guests.ts erases those later.
+ * A member that is down keeps its slots. Only leaving, removal and joining change the owners.
+ */
+import type { HolderState } from '../protocol/spaces.ts';
+import type { CopiesParts } from './copies.ts';
+import type { Fetching } from './fetching.ts';
+import { entryOf, type Quorums } from './holder-list.ts';
+import type { Slot } from './lists.ts';
+
+/** A step that waits for other members is repeated after this many times `retryMs`. */
+const RETRY_FACTOR = 5;
+
+export interface HandOverParts extends CopiesParts {
+  readonly fetching: Fetching;
+}
+
+export class HandOver {
+  readonly #parts: HandOverParts;
+  readonly #stirred = new Set<Slot>();
+  /** The slots whose step waits for other members. */
+  readonly #waiting = new Set<Slot>();
+  /** Per slot: the holders whose turn has ended without success. The others are tried first. */
+  readonly #tried = new Map<Slot, Set<string>>();
+  #retryMs = 0;
+
+  constructor(parts: HandOverParts) {
+    this.#parts = parts;
+  }
+
+  /** Takes the next step for one slot, or for all. */
+  stir(slot?: Slot): void {
+    for (const each of slot === undefined ? this.#parts.lists.slots : [slot]) this.#stirred.add(each);
+  }
+
+  /** A holder list has changed, or has become durable. */
+  listChanged(slot: Slot): void {
+    this.#waiting.delete(slot);
+    this.#tried.delete(slot);
+    this.stir(slot);
+  }
+
+  advance(): void {
+    const { now, limits } = this.#parts.context;
+    if (now.monoMs >= this.#retryMs) {
+      this.#retryMs = now.monoMs + RETRY_FACTOR * limits.retryMs;
+      for (const slot of this.#waiting) this.stir(slot);
+      this.#waiting.clear();
+    }
+    for (const slot of this.#stirred) {
+      this.#stirred.delete(slot);
+      if (slot.quorums !== null && slot.isSettled) this.#step(slot, slot.quorums);
+    }
+  }
+
+  nextMs(): number {
+    if (this.#stirred.size > 0) return this.#parts.context.now.monoMs;
+    return this.#waiting.size > 0 ? this.#retryMs : Number.POSITIVE_INFINITY;
+  }
+
+  #step(slot: Slot, quorums: Quorums): void {
+    const { context, lists, owners } = this.#parts;
+    // Until the membership is known, or after its removal, a member decides nothing.
+    if ((owners.statusOf(context.node) ?? 'removed') === 'removed') return;
+    const own = entryOf(slot.list, context.node);
+    const state = own?.state ?? 'released';
+    const noted = slot.list
+      .filter(
+        ({ node, state: theirs }) =>
+          theirs !== 'released' && (owners.statusOf(node) === 'removed' || own?.noted.includes(node)),
+      )
+      .map(({ node }) => node);
+    const hasNews = state !== 'released' && noted.some((node) => !own?.noted.includes(node));
+    const next = hasNews ? state : this.#nextState(slot, quorums, state);
+    if (next === state && !hasNews) return;
+    if (next === 'released') slot.hasCompared = false;
+    else if (state === 'pending' && next === 'ready') slot.hasCompared = true;
+    lists.declare(slot, { state: next, noted });
+  }
+
+  #nextState(slot: Slot, quorums: Quorums, state: HolderState): HolderState {
+    const { context, owners } = this.#parts;
+    if (owners.of(slot.number).includes(context.node)) {
+      if (state !== 'pending') return state === 'released' ? 'pending' : 'ready';
+      // ⚑ catch-up: a read quorum has every acknowledged write. One holder may not.
+      if (quorums.isRead('quorum', new Set([context.node, ...slot.fetched]))) return 'ready';
+      this.#catchUp(slot, quorums);
+      return state;
+    }
+    // ⚑ drain-first: two ready holders could otherwise each count the other, and both release.
+    if (state === 'ready') return 'draining';
+    if (state === 'released' || quorums.isHandedOver(slot.confirmed)) return 'released';
+    this.#askToConfirm(slot, quorums);
+    return state;
+  }
+
+  #catchUp(slot: Slot, { listed, serving }: Quorums): void {
+    const { fetching, peers } = this.#parts;
+    this.#waiting.add(slot);
+    if (fetching.isFetching(slot)) return;
+    const tried = this.#tried.get(slot) ?? new Set<string>();
+    const rank = (node: string): number => 2 * Number(peers.suspects.has(node)) + Number(!serving.has(node));
+    const [source] = [...listed]
+      .filter((node) => !slot.fetched.has(node) && !tried.has(node) && peers.to(node) !== undefined)
+      .toSorted((a, b) => rank(a) - rank(b));
+    if (source === undefined) return void this.#tried.delete(slot);
+    this.#tried.set(slot, tried.add(source));
+    fetching.want(slot, source);
+  }
+
+  #askToConfirm(slot: Slot, quorums: Quorums): void {
+    const { lists, peers } = this.#parts;
+    // A change of the list stirs the slot.
+    if (!quorums.isHandedOver(quorums.ready) || this.#waiting.has(slot)) return;
+    this.#waiting.add(slot);
+    for (const node of quorums.ready) {
+      const peer = peers.to(node);
+      if (peer !== undefined && !slot.confirmed.has(node)) lists.send(peer, slot, true);
+    }
+  }
+}

@@ -1,0 +1,151 @@
+/**
+ * The cluster's settings for spaces, and the *owners* that follow from them: the members that a slot should be on.
+ *
+ * A member is a *participant* once it has learned that spaces are enabled. An older build never becomes one, and so owns
+ * nothing. Members may disagree about owners for a while. That is safe, because only holders count for quorums.
+ */
+import { Reader } from '../../crdts/bytes.ts';
+import type { MemberStatus } from '../cluster/membership.ts';
+import { ownersOf } from '../cluster/placement.ts';
+import {
+  type CopyCount,
+  ENTRIES_MAX,
+  type Participant,
+  readSettings,
+  type Settings,
+  writeSettings,
+} from '../protocol/spaces.ts';
+import type { Context } from './context.ts';
+import type { KnownMember } from './contract.ts';
+import { written } from './directory.ts';
+import { SETTINGS } from './keys.ts';
+
+export interface OwnersParts {
+  readonly context: Context;
+  /** The owners of any slot may have changed. */
+  readonly changed: () => void;
+  /** This member has changed its own entry, or the number of copies. */
+  readonly declared: () => void;
+  readonly copiesChanged: () => void;
+}
+
+export class Owners {
+  /** Null until spaces are enabled. */
+  copies: CopyCount | null = null;
+  readonly #parts: OwnersParts;
+  readonly #participants = new Map<string, Participant>();
+  #statuses = new Map<string, MemberStatus>();
+  #isDraining = false;
+  /** The members that can own slots, sorted. */
+  #candidates: readonly string[] = [];
+  #rankings: (readonly string[] | undefined)[] = [];
+
+  constructor(parts: OwnersParts) {
+    this.#parts = parts;
+    const saved = parts.context.store.get(SETTINGS);
+    if (saved === undefined) return;
+    const { copies, participants } = readSettings(new Reader(saved));
+    this.copies = copies;
+    for (const participant of participants) this.#participants.set(participant.node, participant);
+  }
+
+  /** Null until spaces are enabled. */
+  get settings(): Settings | null {
+    return this.copies === null ? null : { copies: this.copies, participants: [...this.#participants.values()] };
+  }
+
+  get isDraining(): boolean {
+    return this.#isDraining;
+  }
+
+  get candidates(): readonly string[] {
+    return this.#candidates;
+  }
+
+  statusOf(node: string): MemberStatus | undefined {
+    return this.#statuses.get(node);
+  }
+
+  /** The members that have not left and were not removed. */
+  get members(): string[] {
+    return [...this.#statuses].filter(([, status]) => status !== 'left' && status !== 'removed').map(([node]) => node);
+  }
+
+  /** All candidates, from the best owner of the slot to the worst. */
+  ranking(slot: number): readonly string[] {
+    const members = (): { id: string; weight: number; zone: string }[] =>
+      this.#candidates.map((id) => ({ id, weight: 1, zone: '' }));
+    return (this.#rankings[slot] ??= ownersOf(slot, members(), Infinity, this.#parts.context.options.hash));
+  }
+
+  of(slot: number): readonly string[] {
+    return typeof this.copies === 'number' ? this.ranking(slot).slice(0, this.copies) : this.#candidates;
+  }
+
+  setMembers(members: readonly KnownMember[]): void {
+    const isSame =
+      members.length === this.#statuses.size &&
+      members.every(({ node, status }) => this.#statuses.get(node) === status);
+    this.#statuses = new Map(members.map(({ node, status }) => [node, status]));
+    if (this.copies !== null) this.#update(false, !isSame);
+  }
+
+  /** A draining member owns nothing. A restart ends draining. */
+  drain(isDraining: boolean): void {
+    this.#isDraining = isDraining;
+    if (this.copies !== null) this.#update(false);
+  }
+
+  /** Adopts settings. If two parts of a cluster enabled spaces separately, the greater number of copies wins. */
+  merge({ copies, participants }: Settings): void {
+    const before = this.copies;
+    const isMore = before === null || (before !== 'all' && (copies === 'all' || copies > before));
+    const newer = participants.filter((each) => {
+      const known = this.#participants.get(each.node);
+      if (known === undefined) return !this.#isRemoved(each.node);
+      return each.version > known.version || (each.version === known.version && each.isDraining && !known.isDraining);
+    });
+    if (!isMore && newer.length === 0) return;
+    for (const each of newer)
+      if (this.#participants.size < ENTRIES_MAX - 1 || this.#participants.has(each.node))
+        this.#participants.set(each.node, each);
+    if (isMore) this.copies = copies;
+    if (isMore && before !== null) {
+      this.#parts.context.log('warn', 'spaces were enabled twice with different copies; using the greater', { copies });
+      this.#parts.copiesChanged();
+    }
+    this.#update(true, isMore);
+  }
+
+  #isRemoved(node: string): boolean {
+    return this.#statuses.get(node) === 'removed';
+  }
+
+  #update(isUnsaved: boolean, hasChanged = false): void {
+    const { context, changed, declared } = this.#parts;
+    const own = this.#participants.get(context.node);
+    const isWrong = own?.isDraining !== this.#isDraining;
+    if (isWrong)
+      this.#participants.set(context.node, {
+        node: context.node,
+        version: (own?.version ?? 0) + 1,
+        isDraining: this.#isDraining,
+      });
+    if (isWrong || isUnsaved) {
+      for (const node of this.#participants.keys())
+        if (this.#isRemoved(node) && node !== context.node) this.#participants.delete(node);
+      context.put(
+        SETTINGS,
+        written((writer) => writeSettings(writer, this.settings as Settings)),
+      );
+    }
+    if (isWrong) declared();
+    const candidates = [...this.#participants.values()]
+      .filter(({ node, isDraining }) => !isDraining && this.#statuses.get(node) === 'up')
+      .map(({ node }) => node)
+      .toSorted();
+    const isSame = candidates.join() === this.#candidates.join();
+    if (!isSame) [this.#candidates, this.#rankings] = [candidates, []];
+    if (!isSame || hasChanged) changed();
+  }
+}

@@ -1,0 +1,91 @@
+/**
+ * Background work for spaces that nobody uses: loading those with tombstones, expiries or unfinished removals, the
+ * scrub, and deleting the keys of erased copies. All of it is rate-limited, whatever the number of spaces.
+ */
+import { SLOTS } from '../protocol/spaces.ts';
+import type { Copies, CopiesParts } from './copies.ts';
+import type { Copy } from './copy.ts';
+
+/** Spaces loaded for their work per step. */
+const DUE_MAX = 50;
+/** Work that a load does not finish, such as a tombstone that a holder lacks, is retried at least once a day. */
+const DUE_MS_MAX = 24 * 3_600_000;
+
+export interface UpkeepParts extends CopiesParts {
+  readonly copies: Copies;
+}
+
+export class Upkeep {
+  readonly #parts: UpkeepParts;
+  #stepMs: number;
+  /** The batch of the last slice of erased keys. The next slice waits for it. */
+  #erasedBatch = 0;
+  #scrubbed: Copy | null = null;
+  /** Where the scrub continues. It starts at a random slot, so that short runs do not all check the same spaces. */
+  #slot: number;
+  #after = '';
+
+  constructor(parts: UpkeepParts) {
+    const { now, limits, options } = parts.context;
+    this.#parts = parts;
+    this.#stepMs = now.monoMs + limits.dueMs;
+    this.#slot = Math.floor(options.random() * SLOTS);
+  }
+
+  advance(): void {
+    const { context, directory } = this.#parts;
+    if (directory.isErasing && context.isDurable(this.#erasedBatch)) {
+      directory.eraseSome();
+      this.#erasedBatch = context.batch;
+    }
+    if (context.now.monoMs < this.#stepMs) return;
+    this.#stepMs = context.now.monoMs + context.limits.scrubMs;
+    for (let count = 0; count < DUE_MAX && this.#loadDue(); count++);
+    this.#scrub();
+  }
+
+  nextMs(): number {
+    return this.#stepMs;
+  }
+
+  /** Returns false if nothing is due. */
+  #loadDue(): boolean {
+    const { context, copies, directory } = this.#parts;
+    const { wallMs } = context.now;
+    const due = directory.firstDue();
+    const before = due === undefined || due.dueMs > wallMs ? undefined : directory.get(due.name);
+    if (before === undefined) return false;
+    const workMs = before.workMs ?? 0;
+    const retryMs = Math.ceil(wallMs + Math.min(DUE_MS_MAX, context.limits.dueMs * 2 ** before.tryCount));
+    const row =
+      workMs > wallMs ? { ...before, dueMs: workMs } : { ...before, dueMs: retryMs, tryCount: before.tryCount + 1 };
+    directory.put(row, before);
+    const copy = workMs > wallMs ? copies.get(row.name) : copies.tryLoad(row.name, 'due');
+    if (copy) copy.row = row;
+    if (workMs <= wallMs) copy?.want();
+    return true;
+  }
+
+  #scrub(): void {
+    const copy = this.#scrubbed ?? this.#nextToScrub();
+    if (copy === null) return;
+    const isDone = copy.isEnded || copy.running.scrub();
+    if (isDone) copy.holdCount--;
+    this.#scrubbed = isDone ? null : copy;
+  }
+
+  #nextToScrub(): Copy | null {
+    const { copies, directory } = this.#parts;
+    for (let count = 0; count <= SLOTS; count++) {
+      const [row] = directory.counts[this.#slot] === 0 ? [] : directory.page(this.#slot, this.#after, 1);
+      this.#after = row?.name ?? '';
+      if (row === undefined) this.#slot = (this.#slot + 1) % SLOTS;
+      else {
+        const copy = row.isDeleted ? null : copies.tryLoad(row.name, 'scrub');
+        if (copy !== null) copy.holdCount++;
+        return copy;
+      }
+    }
+    return null;
+  }
+}
