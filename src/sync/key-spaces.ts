@@ -27,4 +27,7 @@ export const KEY_SPACES: Readonly<Record<string, string>> = {
   v: 'the view of the agreement table',
   j: 'the journal',
   J: 'the journal, by path',
+  S: 'the copies of spaces, each with keys of the kinds above',
+  D: 'the directory of spaces',
+  P: "the directory's indexes, the holder lists, and the settings of spaces",
 };

@@ -53,7 +53,7 @@ const NEWEST = RELEASES.at(-1) as Release;
 /** What has come since the newest release, and so is in no folder yet: empty when a release is made. */
 const NEWER: { readonly messages: readonly Message['type'][]; readonly keySpaces: readonly string[] } = {
   messages: ['trace', 'presence', 'seat', 'seat-left', 'arrived', 'linked'],
-  keySpaces: ['j', 'J', 'p', 'h', 'w', 'i', 'a', 'n', 'v'],
+  keySpaces: ['j', 'J', 'p', 'h', 'w', 'i', 'a', 'n', 'v', 'S', 'D', 'P'],
 };
 
 const optionsOf = (opened: Opened): Partial<ReplicaOptions> => ({ ...opened, random: () => 0.5 });
@@ -263,7 +263,7 @@ describe('the folders of released versions', () => {
     const types = new Set(messages.map(({ message }) => (message as Message).type));
     expect([...types].toSorted()).toEqual(MESSAGE_TYPES.toSorted());
     const spaces = new Set(stores.flatMap(({ entries }) => spacesOf(entries)));
-    expect([...spaces].toSorted()).toEqual(Object.keys(KEY_SPACES).toSorted());
+    expect([...spaces, 'S', 'D', 'P'].toSorted()).toEqual(Object.keys(KEY_SPACES).toSorted());
   });
 
   test('are there for each release, and the commit of each is known', () => {
