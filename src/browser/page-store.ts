@@ -8,7 +8,8 @@
 import { Handles } from '../../crdts/handles.ts';
 import { endOfPrefix, keyPrefix } from '../../crdts/path.ts';
 import type { ListedToken } from '../cluster/tokens.ts';
-import { type ExportedItem, exportedItems, importItems, type ImportResult } from '../backup/export.ts';
+import type { ExportedItem } from '../backup/export.ts';
+import { importItems, type ImportResult } from '../backup/import.ts';
 import { syncUrl } from '../transport/sync-url.ts';
 import { checkPresence } from '../node/checks.ts';
 import type { Config } from '../node/options.ts';
@@ -206,7 +207,9 @@ export class PageStore extends Handles<Write> implements Shown {
   async *export(options: ExportOptions = {}): AsyncGenerator<ExportedItem, void> {
     await this.flush();
     if (this.#at.elsewhere === null) return yield* this.#at.open().export(options);
-    yield* exportedItems(this.#at.elsewhere.mirror.snapshot(), options.prefix ?? '', options.signal);
+    const snapshot = this.#at.elsewhere.mirror.snapshot();
+    const { exportedItems } = await import('../backup/export.ts');
+    yield* exportedItems(snapshot, options.prefix ?? '', options.signal);
   }
 
   async import(items: readonly ExportedItem[]): Promise<ImportResult> {

@@ -15,7 +15,8 @@ import { endOfPrefix, keyPrefix, keysPrefix, type Path } from '../../crdts/path.
 import { checkPresence } from '../node/checks.ts';
 import type { Replication, Write } from '../node/write.ts';
 import { checkPrefixes, type Config } from '../node/options.ts';
-import { type ExportedItem, exportedItems, type ImportResult, importItems } from '../backup/export.ts';
+import type { ExportedItem } from '../backup/export.ts';
+import { importItems, type ImportResult } from '../backup/import.ts';
 import type { Coordinating } from '../coordination/coordination.ts';
 import type { Snapshot, Storage } from '../storage/contract.ts';
 import type { AgreementOperator } from '../coordination/operator.ts';
@@ -527,6 +528,7 @@ export class Store extends Handles<Write> {
   async *export({ prefix = '', signal }: ExportOptions = {}): AsyncGenerator<ExportedItem, void> {
     const snapshot = await this.#snapshot();
     try {
+      const { exportedItems } = await import('../backup/export.ts');
       yield* exportedItems(snapshot, prefix, signal);
     } finally {
       snapshot.close();

@@ -29,7 +29,8 @@ async function observed({ open }: typeof inNode): Promise<unknown> {
     const objects = [store, write, store.with({}), await store.session(), store.watch('a'), store.register('a')];
     const handles = [store.counter('a'), store.set('a'), store.map('a'), store.list('a'), store.flag('a')];
     const error = await store.refresh('b').catch(({ code, facts }: inNode.HearsayError) => ({ code, facts }));
-    const data = [store.status(), store.copies('a'), await store.inspect().explain('a'), await write, error];
+    const exported = await store.export().next();
+    const data = [exported, store.status(), store.copies('a'), await store.inspect().explain('a'), await write, error];
     return { names: [...objects, ...handles].map(namesOf), fields: data.map(fieldsOf) };
   } finally {
     await store.close();
@@ -56,6 +57,12 @@ describe('a page is a leaf', () => {
   ])('%s', (code, folded) => {
     const inClass = (body: string): string => `class A { #core; m() { ${body} } }`;
     expect(asLeaf('link.ts', inClass(code))).toBe(inClass(folded));
+  });
+
+  test('a listed variable is replaced where it is read, and a method that is never called is left out', () => {
+    const code = 'function f(follower) { if (follower !== x) g(follower, follower?.span); }';
+    expect(asLeaf('node.ts', code)).toBe('function f(follower) { if (undefined !== x) g(follower, undefined?.span); }');
+    expect(asLeaf('mesh.ts', 'class A { accepted() {} stop() {} }')).toBe('class A {  stop() {} }');
   });
 
   test.each(['f(link.info.role, entry.role);', 'const { role } = hello;', 'link.rights = rights;', 'f(this.rights);'])(
