@@ -146,6 +146,7 @@ export type ErrorCode =
   | 'TooManyPeers'
   | 'TooManyPrefixes'
   | 'TooManyRequests'
+  | 'TooManySpaces'
   | 'TooManyTokens'
   | 'TooManyTries'
   | 'TypeMismatch'

@@ -1,6 +1,6 @@
 /** The cluster commands: listing, inviting and removing members, leaving, and managing keys and tokens. */
 import { type Client, ClientError, type ListedToken, type Member, type Status } from '../../src/client/index.ts';
-import { generateKey, type Invitation, loadKey, saveKey } from '../../src/index.ts';
+import { generateKey, type Invitation, loadKey, saveKey, type SpaceRight } from '../../src/index.ts';
 import { connect, type NodeAddress, parseNodeUrl } from '../client.ts';
 import { inviteLine, keyFileOf } from '../credentials.ts';
 import { EXIT, Failure, usageFailure } from '../failure.ts';
@@ -236,6 +236,9 @@ export async function createToken(name: string, { json, mode, prefix, ttl, ...op
 export interface IssueOptions extends NodeOptions {
   readonly read?: readonly string[];
   readonly write?: readonly string[];
+  readonly readSpace?: readonly string[];
+  readonly writeSpace?: readonly string[];
+  readonly spacesMax?: number;
   /** ms */
   readonly ttl?: number;
   /** bytes */
@@ -244,19 +247,36 @@ export interface IssueOptions extends NodeOptions {
 
 export async function issueToken(
   user: string,
-  { json, read, write, ttl, quota, ...options }: IssueOptions,
+  { json, read, write, readSpace, writeSpace, spacesMax, ttl, quota, ...options }: IssueOptions,
 ): Promise<void> {
-  if (read === undefined && write === undefined)
-    throw usageFailure('The token would allow nothing.', 'Pass --read, --write or both.');
+  const rights = [...spaceRightsOf('read', readSpace), ...spaceRightsOf('write', writeSpace)];
+  // Older nodes refuse the field.
+  const spaces = rights.length > 0 ? rights : undefined;
+  if (read === undefined && write === undefined && spaces === undefined)
+    throw usageFailure(
+      'The token would allow nothing.',
+      'Pass --read, --write or both, or --read-space or --write-space.',
+    );
   if (ttl === 0 || (ttl ?? 0) > USER_TTL_MS_MAX)
     throw usageFailure('--ttl must be longer than 0 and at most 30d.', 'For a longer life, use: hearsay token create');
-  const answer = await connect(options).issueToken({ user, read, write, ttlMs: ttl, quotaBytes: quota });
+  const answer = await connect(options).issueToken({
+    user,
+    read,
+    write,
+    ttlMs: ttl,
+    quotaBytes: quota,
+    spaces,
+    spacesMax,
+  });
   if (json) return printJson(answer);
   note(`Issued token ${answer.id}. It expires at ${new Date(answer.expiresMs).toISOString()}, and is not listed.`);
   for (const each of read ?? []) tellOfWildcards(each, '--read');
   for (const each of write ?? []) tellOfWildcards(each, '--write');
   await print(answer.token);
 }
+
+const spaceRightsOf = (mode: 'read' | 'write', names: readonly string[] = []): SpaceRight[] =>
+  names.map((name) => (name.endsWith('*') ? { prefix: name.slice(0, -1), mode } : { name, mode }));
 
 const USER_TTL_MS_MAX = 30 * 86_400_000;
 

@@ -90,6 +90,13 @@ export function defineCluster(program: Command): void {
     .argument('<user>', "your application's id of the user")
     .option('--read <prefixes...>', 'allow reading keys with these prefixes')
     .option('--write <prefixes...>', 'allow reading and writing keys with these prefixes')
+    .option('--read-space <names...>', 'allow reading these spaces; a final * matches any ending')
+    .option('--write-space <names...>', 'allow reading and writing these spaces; a final * matches any ending')
+    .option(
+      '--spaces-max <count>',
+      'how many spaces each member creates for the user; default: 100',
+      parseCount(0, 10_000),
+    )
     .option('--ttl <duration>', 'expire after this time, at most 30d; default: 1h', parseDuration)
     .option('--quota <bytes>', 'size quota in bytes; default: none', parseCount(0, 2 ** 52))
     .addHelpText('after', examples('hearsay token issue ann --write user:ann/ --read team:7/ --ttl 12h'))

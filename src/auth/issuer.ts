@@ -1,6 +1,8 @@
 /** Creates and verifies tokens (token.ts). Both need the cluster key. */
 import { HearsayError } from '../../crdts/error.ts';
+import type { SpaceRight } from '../cluster/grants.ts';
 import { type Revocable, USER_TOKEN_MS_MAX } from '../cluster/revocations.ts';
+import { isSpaceName } from '../cluster/space-name.ts';
 import { hex } from '../protocol/terms.ts';
 import { ClusterKey, parseKey } from './key.ts';
 import { nodePrimitives } from './node-primitives.ts';
@@ -15,19 +17,26 @@ export function createToken(key: ClusterKey, wanted: Omit<TokenClaims, 'id'>, id
 export interface IssueOptions {
   /** The application's id of the user: 1–255 bytes of UTF-8, without control characters. It is not secret. */
   readonly user: string;
-  /** Key prefixes that the user may read. `read` and `write` together need 1–100 prefixes. */
+  /** Key prefixes that the user may read. `read` and `write` together need 1–100 prefixes, or 0 with `spaces`. */
   readonly read?: readonly string[] | undefined;
   /** Key prefixes that the user may read and write. */
   readonly write?: readonly string[] | undefined;
   /** The life of the token, at most 30 days. Default: one hour. The expiry is rounded up to a whole second. */
   readonly ttlMs?: number | undefined;
-  /** The size quota, which members enforce. Default: none. */
+  /** The size quota, which members enforce in each space separately. Default: none. */
   readonly quotaBytes?: number | undefined;
+  /** Up to 100 named spaces, or prefixes of their names, such as `{ name: 'team:7', mode: 'write' }`. */
+  readonly spaces?: readonly SpaceRight[] | undefined;
+  /** How many spaces each member creates for this user, 0–10,000. Default: 100. */
+  readonly spacesMax?: number | undefined;
 }
 
-const ISSUE_OPTIONS = ['user', 'read', 'write', 'ttlMs', 'quotaBytes'];
+const ISSUE_OPTIONS = ['user', 'read', 'write', 'ttlMs', 'quotaBytes', 'spaces', 'spacesMax'];
 const TTL_MS_DEFAULT = 3_600_000;
 const USER_BYTES_MAX = 255;
+const SPACE_RIGHTS_MAX = 100;
+/** A member reads a user's whole count for each space that it creates. */
+export const SPACES_MAX = { default: 100, max: 10_000 } as const;
 
 /**
  * Issues a token to a user. It needs only the cluster key, and stores nothing. Throws `InvalidKey`, or `InvalidToken`
@@ -57,8 +66,31 @@ export function issueUserToken(key: ClusterKey, options: IssueOptions, nowMs: nu
     user,
     issuedMs: Math.max(nowMs, cutoffMs + 1),
     ...(quotaBytes !== undefined && { quotaBytes }),
+    ...spaceClaimsOf(options),
   } as const;
   return createToken(key, claims, randomId(12));
+}
+
+/** Throws `InvalidToken`. */
+function spaceClaimsOf({ spaces = [], spacesMax }: IssueOptions): Pick<TokenClaims, 'spaces' | 'spacesMax'> {
+  if (!Array.isArray(spaces) || spaces.length > SPACE_RIGHTS_MAX)
+    throw invalidToken(`spaces must be an array of at most ${SPACE_RIGHTS_MAX} rights`);
+  const wrong = spaces.findIndex((right) => !isSpaceRight(right));
+  if (wrong >= 0) {
+    throw invalidToken(
+      `spaces[${wrong}] must be { name, mode } or { prefix, mode }, with a valid space name and the mode "read" or "write"`,
+    );
+  }
+  if (spacesMax !== undefined && !(Number.isInteger(spacesMax) && spacesMax >= 0 && spacesMax <= SPACES_MAX.max))
+    throw invalidToken(`spacesMax must be a whole number from 0 to ${SPACES_MAX.max}`);
+  return spaces.length === 0 ? {} : { spaces, spacesMax: spacesMax ?? SPACES_MAX.default };
+}
+
+function isSpaceRight(right: unknown): boolean {
+  const { mode, name, prefix, ...others } = (right ?? {}) as Record<string, unknown>;
+  if ((mode !== 'read' && mode !== 'write') || Object.keys(others).length > 0) return false;
+  if (prefix === undefined) return isSpaceName(name);
+  return name === undefined && typeof prefix === 'string' && (isSpaceName(prefix) || /^\.{0,2}$/.test(prefix));
 }
 
 /** Throws `InvalidToken`. */

@@ -14,10 +14,10 @@
  * alone shows that its revocation may expire. Its claims continue after the prefixes:
  *
  *     one byte per prefix (1 if it is writable) · user · issue time (in ms) · quota (in bytes plus 1, 0 for none) ·
- *     number of spaces (0)
+ *     number of spaces · per space: flags (1 writable, 2 a name prefix) and the name · if there are any, `spacesMax`
  *
- * The last field is reserved for rights to named spaces, which would follow it. Any other count is refused. The text
- * still begins with `ht1_`, so a node that knows only version 1 reports the version as the reason for its refusal.
+ * A token that names spaces may have no prefixes. The text still begins with `ht1_`, so a node that knows only version 1
+ * reports the version as the reason for its refusal.
  *
  * A member can derive any token's secret from its claims, so verifying a token needs no stored state except
  * revocations. Changing a claim invalidates the secret. The claims are public: a leaf sends them before it proves that
@@ -32,6 +32,7 @@
  */
 import { concat, decodeUtf8, Reader, Writer } from '../../crdts/bytes.ts';
 import { HearsayError } from '../../crdts/error.ts';
+import type { SpaceRight } from '../cluster/grants.ts';
 import { hex, unhex } from '../protocol/terms.ts';
 import { fromBase64Url, toBase64Url } from '../system/base64url.ts';
 import { hide } from './hide.ts';
@@ -47,7 +48,7 @@ export interface TokenClaims {
   readonly mode: TokenMode;
   /** Wall-clock expiry time, a whole number of seconds in ms. Null if the token never expires. */
   readonly expiresMs: number | null;
-  /** 1–100 sorted, distinct key prefixes that may be read. The empty prefix covers all keys. */
+  /** Up to 100 sorted, distinct key prefixes that may be read in the default space. The empty prefix covers all keys. */
   readonly prefixes: readonly string[];
   /** The prefixes that may be written, a subset of `prefixes`. If absent, `mode` applies to all of `prefixes`. */
   readonly writable?: readonly string[];
@@ -57,6 +58,10 @@ export interface TokenClaims {
   readonly issuedMs?: number;
   /** The size quota of the token's holder. */
   readonly quotaBytes?: number;
+  /** The named spaces that the token covers. Absent if there are none. */
+  readonly spaces?: readonly SpaceRight[];
+  /** How many spaces each member creates for the user. Present with `spaces`. */
+  readonly spacesMax?: number;
 }
 
 /** The same as the limit on a leaf's interests. Each prefix is checked for every record. */
@@ -134,18 +139,20 @@ export function newClaims(wanted: TokenClaims): [TokenClaims, Uint8Array] {
   const { id, mode, expiresMs } = wanted;
   const prefixes = [...new Set(wanted.prefixes)].toSorted();
   const expiresS = expiresMs === null ? 0 : Math.ceil(expiresMs / 1000);
-  const isNew = wanted.writable !== undefined || wanted.issuedMs !== undefined || wanted.quotaBytes !== undefined;
+  const isNew = (wanted.writable ?? wanted.issuedMs ?? wanted.quotaBytes ?? wanted.spaces) !== undefined;
   // Version 1 cannot hold these claims, and would grant more without them.
   if (isNew && wanted.user === undefined) throw invalidToken('these claims need a user');
   const idDigits = wanted.user === undefined ? 16 : 24;
   const wrong =
     (id.length === idDigits && /^[0-9a-f]+$/.test(id) ? undefined : `the id must be ${idDigits} hexadecimal digits`) ??
-    wrongWith({ mode, expiresS, prefixes }) ??
+    wrongWith({ mode, expiresS, prefixes }, wanted.spaces?.length) ??
     (expiresMs !== null && expiresS === 0 ? 'the expiry is out of range' : undefined);
   if (wrong !== undefined) throw invalidToken(wrong);
   const bytes = encodeClaims({ ...wanted, expiresMs: expiresS * 1000, prefixes });
   if (bytes.length > CLAIMS_BYTES_MAX) {
-    throw invalidToken(`the prefixes are too long (${bytes.length} bytes of claims, limit ${CLAIMS_BYTES_MAX})`);
+    throw invalidToken(
+      `the prefixes and names are too long (${bytes.length} bytes of claims, limit ${CLAIMS_BYTES_MAX})`,
+    );
   }
   return [decodeClaims(bytes), bytes];
 }
@@ -177,21 +184,38 @@ function readClaims(reader: Reader): TokenClaims {
   const mode = TOKEN_MODES[reader.byte()] ?? 'none';
   const expiresS = reader.varint();
   const prefixes = Array.from({ length: reader.byte() }, () => decodeUtf8(reader.blob()));
-  if (mode === 'none' || wrongWith({ mode, expiresS, prefixes }) !== undefined)
+  const ofUser = version === 1 ? undefined : readUserClaims(reader, prefixes);
+  if (
+    mode === 'none' ||
+    wrongWith({ mode, expiresS, prefixes }, ofUser?.spaces?.length) !== undefined ||
+    (ofUser && (expiresS === 0 || mode !== (ofUser.writable.length > 0 ? 'write' : 'read')))
+  )
     throw invalidToken('its claims are invalid');
-  const claims = { id, mode, expiresMs: expiresS === 0 ? null : expiresS * 1000, prefixes };
-  if (version === 1) return claims;
+  return { id, mode, expiresMs: expiresS === 0 ? null : expiresS * 1000, prefixes, ...ofUser };
+}
+
+type UserClaims = Partial<TokenClaims> & { readonly writable: readonly string[] };
+
+function readUserClaims(reader: Reader, prefixes: readonly string[]): UserClaims {
   const writable = prefixes.filter(() => reader.byte() === 1);
   const user = decodeUtf8(reader.blob());
   const issuedMs = reader.varint();
   const quotaBytes = reader.varint() - 1;
-  if (reader.byte() !== 0) throw invalidToken('it names spaces, which need a later version');
-  if (expiresS === 0 || mode !== (writable.length > 0 ? 'write' : 'read')) throw invalidToken('its claims are invalid');
-  return { ...claims, writable, user, issuedMs, ...(quotaBytes >= 0 && { quotaBytes }) };
+  const spaces = Array.from({ length: reader.byte() }, () => {
+    const flags = reader.byte();
+    return { mode: TOKEN_MODES[flags & 1], [flags & 2 ? 'prefix' : 'name']: decodeUtf8(reader.blob()) } as SpaceRight;
+  });
+  return {
+    writable,
+    user,
+    issuedMs,
+    ...(quotaBytes >= 0 && { quotaBytes }),
+    ...(spaces.length > 0 && { spaces, spacesMax: reader.varint() }),
+  };
 }
 
 function encodeClaims(claims: TokenClaims): Uint8Array {
-  const { id, mode, expiresMs, prefixes, writable = [], user, issuedMs = 0, quotaBytes = -1 } = claims;
+  const { id, mode, expiresMs, prefixes, writable = [], user, issuedMs = 0, quotaBytes = -1, spaces = [] } = claims;
   const writer = new Writer();
   writer.byte(user === undefined ? 1 : 2);
   writer.bytes(unhex(id));
@@ -204,7 +228,12 @@ function encodeClaims(claims: TokenClaims): Uint8Array {
     writer.blob(encoder.encode(user));
     writer.varint(issuedMs);
     writer.varint(quotaBytes + 1);
-    writer.byte(0);
+    writer.byte(spaces.length);
+    for (const right of spaces) {
+      writer.byte((right.mode === 'write' ? 1 : 0) + (right.prefix === undefined ? 0 : 2));
+      writer.blob(encoder.encode(right.prefix ?? right.name));
+    }
+    if (spaces.length > 0) writer.varint(claims.spacesMax ?? 0);
   }
   return writer.finish();
 }
@@ -215,10 +244,11 @@ interface Raw {
   readonly prefixes: readonly string[];
 }
 
-function wrongWith({ mode, expiresS, prefixes }: Raw): string | undefined {
+function wrongWith({ mode, expiresS, prefixes }: Raw, spaceCount = 0): string | undefined {
   if (!TOKEN_MODES.includes(mode)) return `the mode must be one of ${TOKEN_MODES.join(', ')}`;
   if (!Number.isInteger(expiresS) || expiresS < 0 || expiresS > EXPIRY_S_MAX) return 'the expiry is out of range';
-  if (prefixes.length === 0 || prefixes.length > TOKEN_PREFIXES_MAX) return `it needs 1–${TOKEN_PREFIXES_MAX} prefixes`;
+  if (prefixes.length + spaceCount === 0 || prefixes.length > TOKEN_PREFIXES_MAX)
+    return `it needs 1–${TOKEN_PREFIXES_MAX} prefixes`;
   if (prefixes.some((prefix) => !isWellFormed(prefix))) return 'prefixes must be valid Unicode';
   if (prefixes.some((prefix, i) => i > 0 && prefix <= (prefixes[i - 1] as string))) return 'prefixes must be sorted';
   if (mode === 'admin' && prefixes[0] !== '') return 'an admin token must cover all keys';

@@ -149,7 +149,7 @@ export interface TokenOptions {
 export interface IssueOptions {
   /** The application's id of the user: 1–255 bytes of UTF-8, without control characters. */
   readonly user: string;
-  /** Key prefixes that the user may read. `read` and `write` together need 1–100 prefixes. */
+  /** Key prefixes that the user may read. `read` and `write` together need 1–100 prefixes, or 0 with `spaces`. */
   readonly read?: readonly string[] | undefined;
   /** Key prefixes that the user may read and write. */
   readonly write?: readonly string[] | undefined;
@@ -157,6 +157,12 @@ export interface IssueOptions {
   readonly ttlMs?: number | undefined;
   /** The size quota. Default: none. */
   readonly quotaBytes?: number | undefined;
+  /** Up to 100 named spaces, or prefixes of their names, such as `{ name: 'team:7', mode: 'write' }`. */
+  readonly spaces?:
+    | readonly ({ readonly mode: 'read' | 'write' } & ({ readonly name: string } | { readonly prefix: string }))[]
+    | undefined;
+  /** How many spaces each member creates for this user, 0–10,000. Default: 100. */
+  readonly spacesMax?: number | undefined;
 }
 
 /** Selects one page of a report. */

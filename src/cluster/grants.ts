@@ -66,7 +66,17 @@ export interface Grant {
   readonly issuedMs?: number;
   /** The size quota of the token's holder. */
   readonly quotaBytes?: number;
+  /** The named spaces that the token covers. Absent if there are none. */
+  readonly spaces?: readonly SpaceRight[];
+  /** How many spaces each member creates for the user. Present with `spaces`. */
+  readonly spacesMax?: number;
 }
+
+/** A right to all keys of one space, or of every space whose name starts with `prefix`. `write` includes reading. */
+export type SpaceRight = { readonly mode: 'read' | 'write' } & (
+  | { readonly name: string; readonly prefix?: undefined }
+  | { readonly prefix: string; readonly name?: undefined }
+);
 
 /** A peer's identity, authenticated before its hello. */
 export interface Proven {
@@ -140,6 +150,8 @@ export class LeafRights {
   covers(interests: readonly Path[] | null): boolean {
     if (this.#prefixes === null) return true;
     const prefixes = this.#prefixes;
+    // A token that names only spaces is refused, because its leaf's node record would grow the default clock.
+    if (prefixes.length === 0) return false;
     return interests?.every((interest) => interest === SYSTEM || isUnder(prefixes, interest)) ?? false;
   }
 

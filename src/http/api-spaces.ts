@@ -1,4 +1,5 @@
 /** What the HTTP API and the servers for leaves need from a member's spaces. The store implements it. */
+import type { Grant } from '../cluster/grants.ts';
 import type { CopyCount } from '../protocol/spaces.ts';
 import type { Channel } from '../spaces/contract.ts';
 import type { NamesPage } from '../spaces/operations.ts';
@@ -80,6 +81,11 @@ export interface ApiSpaces extends SpacesOperator {
   route(name: string): SpaceRoute;
   /** Whether this member stores a copy of the space. */
   has(name: string): boolean;
+  /**
+   * Call before a token's holder writes to the space on this member. If the member does not have the space yet, it counts
+   * against the token's `spacesMax`. Throws `TooManySpaces`.
+   */
+  countCreation(name: string, grant: Grant): void;
   /** Opens the space on this member, as a guest copy if it is no holder. Throws like `Store.space`. */
   open(name: string, options?: SpacesWait): Promise<ApiSpace>;
   /** Opens a channel to a member's `onTunnel`. `header` has at most 16 kB. Undefined if it is not connected. */

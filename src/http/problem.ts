@@ -53,6 +53,7 @@ const STATUS_OF_CODE: Readonly<Record<string, number>> = {
   QuorumImpossible: 409,
   Timeout: 504,
   InvalidToken: 400,
+  TooManySpaces: 409,
   TooManyTokens: 409,
   TooManyTries: 429,
   AppMissing: 409,

@@ -10,6 +10,7 @@
  *     Pn              the next copy number
  *     Pl slot         the slot's holder list
  *     Pc              the number of copies, and the participants
+ *     Pu user 0 name  this member has created the space for the user
  */
 import { decodeUtf8, encodeUtf8, fromByteString, toByteString } from '../../crdts/bytes.ts';
 import type { Key } from '../../crdts/store.ts';
@@ -23,6 +24,7 @@ export const ERASING = 'Pe';
 export const NEXT_COPY = 'Pn';
 export const LISTS = 'Pl';
 export const SETTINGS = 'Pc';
+export const CREATED = 'Pu';
 
 /** The width of a copy number or a time. */
 export const NUMBER_BYTES = 6;

@@ -11,6 +11,7 @@
  *     time passes             → comparing.ts → fetching.ts; upkeep.ts
  */
 import { HearsayError } from '../../crdts/error.ts';
+import type { Grant } from '../cluster/grants.ts';
 import { checkSpaceName, isSpaceName } from '../cluster/space-name.ts';
 import { type CopyCount, decodeSpacesMessage, type SpacesMessage } from '../protocol/spaces.ts';
 import type { LinkId, Now } from '../protocol/terms.ts';
@@ -19,6 +20,7 @@ import { Comparing } from './comparing.ts';
 import { Context } from './context.ts';
 import type { Channel, Done, KnownMember, Pin, SpacesEffect, SpacesOptions } from './contract.ts';
 import { Copies, type CopiesParts } from './copies.ts';
+import { countCreation } from './creations.ts';
 import { Directory, type Row } from './directory.ts';
 import { Fetching } from './fetching.ts';
 import { Guests } from './guests.ts';
@@ -288,6 +290,13 @@ export class Spaces {
     const pin = this.#copies.pin(name);
     this.tick(now);
     return pin;
+  }
+
+  /** Call before a token's holder may create the space here. Throws `SpacesOff`, `InvalidSpace` or `TooManySpaces`. */
+  countCreation(name: string, grant: Grant, now: Now): void {
+    this.#checkOn();
+    checkSpaceName(name);
+    this.#run(now, () => countCreation(this.#parts.context, this.#parts.directory, name, grant));
   }
 
   /** Lists one page of the cluster's spaces. Throws `SpacesOff`, and fails with `QuorumNotReached`. */

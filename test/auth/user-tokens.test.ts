@@ -4,6 +4,7 @@ import { expect, test } from 'vitest';
 import { createToken, type IssueOptions, issueToken, issueUserToken, verifyToken } from '../../src/auth/issuer.ts';
 import { ClusterKey, generateKey } from '../../src/auth/key.ts';
 import { decodeClaims, parseToken } from '../../src/auth/token.ts';
+import { grantIn } from '../../src/cluster/space-grants.ts';
 import { codeThrown } from '../support/stores.ts';
 
 const key = new ClusterKey(new Uint8Array(32).fill(7));
@@ -76,9 +77,36 @@ test('changing any bit makes a token invalid', () => {
   }
 });
 
-test('claims that name spaces are refused', () => {
-  const { claimBytes } = parseToken(FIXTURE);
-  expect(() => decodeClaims(Uint8Array.of(...claimBytes.slice(0, -1), 1, 1, 97))).toThrow(/names spaces/);
+const SPACES = [
+  { name: 'team:7', mode: 'read' },
+  { prefix: 'ann/', mode: 'write' },
+  { name: 'ann/old', mode: 'read' },
+] as const;
+
+test('the rights to spaces follow the other claims, and unknown flags are refused', () => {
+  const start = parseToken(FIXTURE).claimBytes.slice(0, -1);
+  const claims = decodeClaims(Uint8Array.of(...start, 2, 1, 1, 97, 2, 1, 98, 5));
+  const spaces = [
+    { name: 'a', mode: 'write' },
+    { prefix: 'b', mode: 'read' },
+  ];
+  expect(claims).toEqual({ ...FIXTURE_CLAIMS, spaces, spacesMax: 5 });
+  expect(codeThrown(() => decodeClaims(Uint8Array.of(...start, 1, 4, 1, 97, 5)))).toBe('InvalidToken');
+});
+
+test('a token can name only spaces, and its rights in a space add up', () => {
+  const claims = verifyToken(issueToken(key, { user: 'ann', spaces: SPACES }), key, valid);
+  expect(claims).toMatchObject({ mode: 'read', prefixes: [], spaces: SPACES, spacesMax: 100 });
+  expect(grantIn(claims, 'team:7')).toMatchObject({ user: 'ann', mode: 'read', prefixes: [''], writable: [] });
+  expect(grantIn(claims, 'ann/old')).toMatchObject({ mode: 'write', prefixes: [''], writable: [''] });
+  for (const name of ['team:70', 'team:', 'ann', 'bob/ann/']) expect(grantIn(claims, name)).toBeNull();
+});
+
+test('of the tokens that name no spaces, only an admin token covers them', () => {
+  const listed = { id: '0'.repeat(16), prefixes: [''], expiresMs: null };
+  expect(grantIn({ ...listed, mode: 'admin' }, 'team:7')?.mode).toBe('admin');
+  expect(grantIn({ ...listed, mode: 'write' }, 'team:7')).toBeNull();
+  expect(grantIn(FIXTURE_CLAIMS, 'team:7/')).toBeNull();
 });
 
 test('a token without a user stays version 1, and cannot have version 2 claims', () => {
@@ -103,6 +131,13 @@ test.each<[string, object]>([
   ['a life of more than 30 days', { ttlMs: 30 * 86_400_000 + 1 }],
   ['a negative quota', { quotaBytes: -1 }],
   ['a fractional quota', { quotaBytes: 0.5 }],
+  ['a space without a mode', { spaces: [{ name: 'a' }] }],
+  ['a space without a name', { spaces: [{ name: undefined, mode: 'read' }] }],
+  ['a space with a name and a prefix', { spaces: [{ name: 'a', prefix: 'a', mode: 'read' }] }],
+  ['an invalid space name', { spaces: [{ name: '..', mode: 'read' }] }],
+  ['a string as a space', { spaces: ['a'] }],
+  ['101 spaces', { spaces: Array.from({ length: 101 }, () => SPACES[0]) }],
+  ['a negative spacesMax', { spaces: SPACES, spacesMax: -1 }],
   ['a misspelled option', { quota: 5 }],
 ])('a token cannot be issued with %s', (_, wrong) => {
   expect(codeThrown(() => issueToken(key, { ...ANN, ...wrong } as IssueOptions))).toBe('InvalidToken');

@@ -1,9 +1,9 @@
 /** Routes for an application's backend: issuing tokens to its users, and revoking them. */
 import { HearsayError } from '../../../crdts/error.ts';
-import type { IssueOptions } from '../../auth/issuer.ts';
+import { type IssueOptions, SPACES_MAX } from '../../auth/issuer.ts';
 import { USER_TOKEN_MS_MAX } from '../../cluster/revocations.ts';
 import { type Answer, type ApiUserTokens, type Call, json, type Route } from '../route.ts';
-import { BOOLEAN, COUNT, integer, list, NUMBER, object, type Schema, TEXT } from '../schema.ts';
+import { BOOLEAN, COUNT, integer, list, NUMBER, object, oneOf, type Schema, TEXT } from '../schema.ts';
 
 const USER: Schema = { ...TEXT, description: "The application's id of the user: 1–255 bytes, no control characters." };
 
@@ -19,6 +19,14 @@ export const USER_TOKEN_ROUTES: readonly Route[] = [
       'write?': { ...list(TEXT), description: 'Key prefixes that the user may read and write.' },
       'ttlMs?': { ...integer(1, USER_TOKEN_MS_MAX), description: 'The life of the token. Default: one hour.' },
       'quotaBytes?': { ...COUNT, description: 'The size quota. Default: none.' },
+      'spaces?': {
+        ...list(object({ 'name?': TEXT, 'prefix?': TEXT, mode: oneOf('read', 'write') })),
+        description: 'Named spaces that the user may use, each by its name or by a prefix of names.',
+      },
+      'spacesMax?': {
+        ...integer(0, SPACES_MAX.max),
+        description: 'How many spaces each member creates for the user. Default: 100.',
+      },
     }),
     answer: json(object({ token: TEXT, id: TEXT, user: TEXT, expiresMs: NUMBER })),
     codes: ['InvalidToken', 'KeyMissing'],
