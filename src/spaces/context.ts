@@ -3,10 +3,12 @@
  *
  * Whatever a member says about its directory or its holder lists must be durable first. `afterDurable` holds it back.
  */
+import { fromByteString } from '../../crdts/bytes.ts';
 import type { Key, OrderedStore } from '../../crdts/store.ts';
 import { shardOf } from '../cluster/placement.ts';
 import { SLOTS } from '../protocol/spaces.ts';
-import type { Now } from '../protocol/terms.ts';
+import { hex, type Now } from '../protocol/terms.ts';
+import { withChecksum } from './checked.ts';
 import { SPACES_LIMITS, type SpacesEffect, type SpacesLimits, type SpacesOptions } from './contract.ts';
 
 export class Context {
@@ -41,6 +43,20 @@ export class Context {
   put(key: Key, value: Uint8Array): void {
     this.isDirty = true;
     this.options.store.put(key, value);
+  }
+
+  /** Stores a value that is read with `readChecked`. */
+  putChecked(key: Key, value: Uint8Array): void {
+    this.put(key, withChecksum(key, value));
+  }
+
+  /** Reports a corrupt entry. Only the first is logged, because every comparison may read it again. */
+  corrupt(key: Key): void {
+    this.count('directory: corrupt');
+    if (this.counts['directory: corrupt'] === 1)
+      this.log('error', 'the directory of spaces is corrupt; run hearsay verify --repair', {
+        key: hex(fromByteString(key)),
+      });
   }
 
   delete(key: Key): void {

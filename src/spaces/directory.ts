@@ -3,56 +3,62 @@
  * find those with work, without loading them. keys.ts has the layout.
  *
  * A row is written in the same commit as the batch that it describes. Only the sums of the slots are kept in memory.
+ * Sums and copy numbers that are corrupt are recomputed.
  * An erased copy loses its row at once, and its keys in slices. Its number is never used again.
  */
-import { concat, encodeUtf8, Reader, Writer } from '../../crdts/bytes.ts';
-import type { Actor } from '../../crdts/dot.ts';
+import { concat, encodeUtf8, type Reader } from '../../crdts/bytes.ts';
 import { NO_BYTES } from '../../crdts/record.ts';
-import type { Key, OrderedStore } from '../../crdts/store.ts';
-import { hashOf, readHash, type RowDigest, SLOTS, writeHash } from '../protocol/spaces.ts';
+import type { Key } from '../../crdts/store.ts';
+import { hashOf, readHash, type RowDigest, ROWS_MAX, SLOTS, writeHash } from '../protocol/spaces.ts';
+import { checkedBytes, readChecked } from './checked.ts';
 import type { Context } from './context.ts';
 import {
+  COPIES,
   DUE,
   endOf,
   ERASING,
   keyOfName,
   keyOfNumber,
   keyOfSlot,
-  nameOfKey,
   NEXT_COPY,
   NUMBER_BYTES,
   numberOfKey,
   prefixOfCopy,
-  ROWS,
-  SLOT_ROWS,
   SLOT_SUMS,
 } from './keys.ts';
+import {
+  encodeRow,
+  encodeSlotRow,
+  keyOfRow,
+  keyOfSlotRow,
+  legibleName,
+  NO_WORK,
+  type Row,
+  Rows,
+  written,
+} from './rows.ts';
+
+export { NO_WORK, type Row, written };
 
 /** Keys deleted per commit: about 5 ms. */
 const ERASED_KEYS_MAX = 2_000;
 
-export interface Row extends RowDigest {
-  /** The copy's number, or 0 for a deleted space. */
-  readonly copy: number;
-  /** The copy's actor, and the process run in which it is valid. Both are empty if the copy has not written. */
-  readonly actor: Actor | '';
-  readonly run: string;
-  /** See `CopySummary.dueMs`. */
-  readonly workMs: number | null;
-  /** When to look at that work, or 0. */
-  readonly dueMs: number;
-  /** How often the space was loaded for its work since it last changed. */
-  readonly tryCount: number;
-}
-
-type Reading = Pick<OrderedStore, 'get' | 'range'>;
-
 /** What a directory needs from its owner. A restore has no `Context`. */
-export type DirectoryParts = Pick<Context, 'store' | 'put' | 'delete' | 'slotOf'> & {
+export type DirectoryParts = Pick<Context, 'store' | 'putChecked' | 'delete' | 'slotOf' | 'corrupt'> & {
   readonly options: Pick<Context['options'], 'hash'>;
 };
 
-export const NO_WORK = { actor: '', run: '', workMs: null, dueMs: 0, tryCount: 0 } as const;
+/** The XOR of a slot's digests, and the number of its rows. */
+export interface SlotSum {
+  readonly sum: bigint;
+  readonly count: number;
+}
+
+export const readSlotSum = (reader: Reader): SlotSum => ({ sum: readHash(reader), count: reader.varint() });
+
+/** The digest of a copy with this `CopySummary.state`. The name is included, so that equal copies do not cancel out. */
+export const digestOf = (name: string, state: Uint8Array | null, hash: Context['options']['hash']): bigint =>
+  hashOf(hash(concat([encodeUtf8(`${name}\0`), state ?? NO_BYTES])));
 
 export class Directory {
   /** Per slot: the XOR of its rows' digests, and the number of its rows. */
@@ -60,16 +66,26 @@ export class Directory {
   readonly counts = new Uint32Array(SLOTS);
   /** Whether `eraseSome` may have work. */
   isErasing: boolean;
+  readonly rows: Rows;
   readonly #parts: DirectoryParts;
 
   constructor(parts: DirectoryParts) {
     this.#parts = parts;
+    this.rows = new Rows(
+      parts.store,
+      (name) => parts.slotOf(name),
+      (key) => parts.corrupt(key),
+    );
+    let isCorrupt = false;
     for (const [key, value] of parts.store.range(SLOT_SUMS, endOf(SLOT_SUMS))) {
-      const reader = new Reader(value);
-      const slot = numberOfKey(key.slice(SLOT_SUMS.length));
-      this.sums[slot] = readHash(reader);
-      this.counts[slot] = reader.varint();
+      const stored = readChecked(key, value, readSlotSum);
+      if (stored === undefined) parts.corrupt(key);
+      else this.#show(numberOfKey(key.slice(SLOT_SUMS.length)), stored);
+      isCorrupt ||= stored === undefined;
     }
+    // The key may be corrupt too, so any slot without a sum may be the one.
+    for (let slot = 0; isCorrupt && slot < SLOTS; slot++)
+      if (this.counts[slot] === 0) this.#show(slot, this.#sumOf(slot));
     this.isErasing = this.#firstKey(ERASING) !== undefined;
   }
 
@@ -79,44 +95,59 @@ export class Directory {
   }
 
   get(name: string): Row | undefined {
-    return rowIn(this.#parts.store, name);
+    return this.rows.get(name);
   }
 
-  /** The digest of a copy with this `CopySummary.state`. The name is included, so that equal copies do not cancel out. */
   digestOf(name: string, state: Uint8Array | null): bigint {
-    return hashOf(this.#parts.options.hash(concat([encodeUtf8(`${name}\0`), state ?? NO_BYTES])));
+    return digestOf(name, state, this.#parts.options.hash);
   }
 
   newCopy(): number {
-    const saved = this.#parts.store.get(NEXT_COPY);
-    const copy = saved === undefined ? 1 : new Reader(saved).varint();
-    this.#parts.put(
-      NEXT_COPY,
-      written((writer) => writer.varint(copy + 1)),
-    );
+    const copy = this.#nextCopy();
+    this.#putNextCopy(copy + 1);
     return copy;
+  }
+
+  /** Without a valid counter, any number is free that is greater than those in the store. */
+  #nextCopy(): number {
+    const { store } = this.#parts;
+    const lastIn = (prefix: Key): number[] =>
+      Array.from(store.range(prefix, endOf(prefix), { reverse: true, limit: 1 }), ([key]) =>
+        numberOfKey(key.slice(prefix.length, prefix.length + NUMBER_BYTES)),
+      );
+    const saved = readChecked(NEXT_COPY, store.get(NEXT_COPY), (reader) => reader.varint());
+    return saved ?? Math.max(0, ...lastIn(COPIES), ...lastIn(ERASING)) + 1;
+  }
+
+  #putNextCopy(copy: number): void {
+    this.#parts.putChecked(
+      NEXT_COPY,
+      written((writer) => writer.varint(copy)),
+    );
   }
 
   /** Replaces `before`, which must be the current row. */
   put(row: Row, before: Row | undefined, slot = this.#parts.slotOf(row.name)): void {
-    const key = keyOfName(row.name);
-    this.#parts.put(ROWS + key, encodeRow(row));
-    this.#moveDue(key, before?.dueMs ?? 0, row.dueMs);
+    this.#parts.putChecked(keyOfRow(row.name), encodeRow(row));
+    this.#moveDue(keyOfName(row.name), before?.dueMs ?? 0, row.dueMs);
     if (row.digest === before?.digest) return;
-    this.#parts.put(SLOT_ROWS + keyOfSlot(slot) + key, encodeDigest(row));
+    this.#parts.putChecked(keyOfSlotRow(slot, row.name), encodeSlotRow(row));
     this.#addToSlot(slot, row.digest ^ (before?.digest ?? 0n), before === undefined ? 1 : 0);
   }
 
   /** Removes a row and its copy. */
   erase(row: Row): void {
-    const key = keyOfName(row.name);
     const slot = this.#parts.slotOf(row.name);
-    this.#parts.delete(ROWS + key);
-    this.#parts.delete(SLOT_ROWS + keyOfSlot(slot) + key);
-    this.#moveDue(key, row.dueMs, 0);
+    this.#parts.delete(keyOfRow(row.name));
+    this.#parts.delete(keyOfSlotRow(slot, row.name));
+    this.#moveDue(keyOfName(row.name), row.dueMs, 0);
     this.#addToSlot(slot, row.digest, -1);
-    if (row.isDeleted) return;
-    this.#parts.put(ERASING + keyOfNumber(row.copy), NO_BYTES);
+    if (!row.isDeleted) this.eraseCopy(row.copy);
+  }
+
+  /** Starts deleting the keys of a copy that has no row. */
+  eraseCopy(copy: number): void {
+    this.#parts.putChecked(ERASING + keyOfNumber(copy), NO_BYTES);
     this.isErasing = true;
   }
 
@@ -134,35 +165,53 @@ export class Directory {
   #moveDue(key: Key, beforeMs: number, dueMs: number): void {
     if (beforeMs === dueMs) return;
     if (beforeMs !== 0) this.#parts.delete(DUE + keyOfNumber(beforeMs) + key);
-    if (dueMs !== 0) this.#parts.put(DUE + keyOfNumber(dueMs) + key, NO_BYTES);
+    if (dueMs !== 0) this.#parts.putChecked(DUE + keyOfNumber(dueMs) + key, NO_BYTES);
   }
 
-  #addToSlot(slot: number, digest: bigint, count: number): void {
-    const sum = (this.sums[slot] = (this.sums[slot] as bigint) ^ digest);
-    const total = (this.counts[slot] = (this.counts[slot] as number) + count);
+  #addToSlot(slot: number, digest: bigint, change: number): void {
+    const count = (this.counts[slot] as number) + change;
+    // A negative count means that the stored sum was lost.
+    this.#putSum(slot, count < 0 ? this.#sumOf(slot) : { sum: (this.sums[slot] as bigint) ^ digest, count });
+  }
+
+  #putSum(slot: number, { sum, count }: SlotSum): void {
+    this.#show(slot, { sum, count });
     const value = written((writer) => {
       writeHash(writer, sum);
-      writer.varint(total);
+      writer.varint(count);
     });
-    if (total === 0) this.#parts.delete(SLOT_SUMS + keyOfSlot(slot));
-    else this.#parts.put(SLOT_SUMS + keyOfSlot(slot), value);
+    if (count === 0) this.#parts.delete(SLOT_SUMS + keyOfSlot(slot));
+    else this.#parts.putChecked(SLOT_SUMS + keyOfSlot(slot), value);
+  }
+
+  #show(slot: number, { sum, count }: SlotSum): void {
+    this.sums[slot] = sum;
+    this.counts[slot] = count;
+  }
+
+  #sumOf(slot: number): SlotSum {
+    let [sum, count] = [0n, 0];
+    for (let page = this.page(slot, '', ROWS_MAX); page.length > 0; ) {
+      for (const { digest } of page) sum ^= digest;
+      count += page.length;
+      page = this.page(slot, (page.at(-1) as RowDigest).name, ROWS_MAX);
+    }
+    return { sum, count };
   }
 
   /** The first rows of a slot whose names follow `after`. */
   page(slot: number, after: string, limit: number): RowDigest[] {
-    const prefix = SLOT_ROWS + keyOfSlot(slot);
-    const entries = this.#parts.store.range(`${prefix}${keyOfName(after)}\0`, endOf(prefix), { limit });
-    return Array.from(entries, ([key, value]) => {
-      const reader = new Reader(value);
-      return { name: nameOfKey(key.slice(prefix.length)), digest: readHash(reader), isDeleted: reader.byte() === 1 };
-    });
+    return this.rows.inSlot(slot, after, limit);
   }
 
-  /** The space whose work is due first. */
+  /** The space whose work is due first. An entry that does not match its row is dropped. */
   firstDue(): { readonly name: string; readonly dueMs: number } | undefined {
-    const key = this.#firstKey(DUE);
-    if (key === undefined) return undefined;
-    return { name: nameOfKey(key.slice(NUMBER_BYTES)), dueMs: numberOfKey(key.slice(0, NUMBER_BYTES)) };
+    for (let key = this.#firstKey(DUE); key !== undefined; key = this.#firstKey(DUE)) {
+      const [name, dueMs] = [legibleName(key.slice(NUMBER_BYTES)), numberOfKey(key.slice(0, NUMBER_BYTES))];
+      if (name !== undefined && this.get(name)?.dueMs === dueMs) return { name, dueMs };
+      this.#parts.delete(DUE + key);
+    }
+    return undefined;
   }
 
   /** Deletes the next slice of the keys of erased copies. */
@@ -172,69 +221,40 @@ export class Directory {
       this.isErasing = copy !== undefined;
       if (copy === undefined) return;
       const prefix = prefixOfCopy(numberOfKey(copy));
-      const keys = Array.from(this.#parts.store.range(prefix, endOf(prefix), { limit: left }), ([key]) => key);
+      // A corrupt entry may name a copy that is in use.
+      const isIntact = checkedBytes(ERASING + copy, this.#parts.store.get(ERASING + copy)) !== null;
+      const entries = isIntact ? this.#parts.store.range(prefix, endOf(prefix), { limit: left }) : [];
+      const keys = Array.from(entries, ([key]) => key);
       for (const key of keys) this.#parts.delete(key);
       if (keys.length < left) this.#parts.delete(ERASING + copy);
       left -= keys.length + 1;
     }
   }
 
+  // ---------------------------------------------------------------- repair
+
+  /** Rewrites both entries of a row from the intact one, or deletes them if there is none. */
+  repairRow(name: string): void {
+    const [row, slot] = [this.get(name), this.#parts.slotOf(name)];
+    if (row === undefined) for (const key of [keyOfRow(name), keyOfSlotRow(slot, name)]) this.#parts.delete(key);
+    else {
+      this.#parts.putChecked(keyOfRow(name), encodeRow(row));
+      this.#parts.putChecked(keyOfSlotRow(slot, name), encodeSlotRow(row));
+      this.#moveDue(keyOfName(name), 0, row.dueMs);
+    }
+    this.repairSum(slot);
+  }
+
+  repairSum(slot: number): void {
+    this.#putSum(slot, this.#sumOf(slot));
+  }
+
+  repairNextCopy(): void {
+    this.#putNextCopy(this.#nextCopy());
+  }
+
   #firstKey(prefix: Key): Key | undefined {
     for (const [key] of this.#parts.store.range(prefix, endOf(prefix), { limit: 1 })) return key.slice(prefix.length);
     return undefined;
   }
-}
-
-export function rowIn(store: Reading, name: string): Row | undefined {
-  const value = store.get(ROWS + keyOfName(name));
-  return value === undefined ? undefined : decodeRow(name, value);
-}
-
-/** The first rows, in the byte order of their names, that start with `prefix` and follow `after`. */
-export function rowsIn(store: Reading, prefix: string, after: string, limit: number): Row[] {
-  const [first, next] = [ROWS + keyOfName(prefix), `${ROWS}${keyOfName(after)}\0`];
-  const entries = store.range(first > next ? first : next, endOf(first), { limit });
-  return Array.from(entries, ([key, value]) => decodeRow(nameOfKey(key.slice(ROWS.length)), value));
-}
-
-const scratch = new Writer();
-
-export function written(write: (writer: Writer) => void): Uint8Array {
-  write(scratch.reset());
-  return scratch.finish();
-}
-
-const encodeDigest = ({ digest, isDeleted }: RowDigest): Uint8Array =>
-  written((writer) => {
-    writeHash(writer, digest);
-    writer.byte(Number(isDeleted));
-  });
-
-const encodeRow = (row: Row): Uint8Array =>
-  written((writer) => {
-    writer.varint(row.copy);
-    writeHash(writer, row.digest);
-    writer.byteStringBlob(row.actor);
-    writer.byteStringBlob(row.run);
-    writer.varint((row.workMs ?? -1) + 1);
-    writer.varint(row.dueMs);
-    writer.varint(row.tryCount);
-  });
-
-function decodeRow(name: string, value: Uint8Array): Row {
-  const reader = new Reader(value);
-  const [copy, digest] = [reader.varint(), readHash(reader)];
-  const [actor, run] = [reader.byteStringBlob() as Actor, reader.byteStringBlob()];
-  const [work, dueMs, tryCount] = [reader.varint(), reader.varint(), reader.varint()];
-  return {
-    name,
-    copy,
-    digest,
-    isDeleted: copy === 0,
-    actor,
-    run,
-    workMs: work === 0 ? null : work - 1,
-    dueMs,
-    tryCount,
-  };
 }

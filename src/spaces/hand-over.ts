@@ -55,7 +55,18 @@ export class HandOver {
     for (const slot of this.#stirred) {
       this.#stirred.delete(slot);
       if (slot.quorums !== null && slot.isSettled) this.#step(slot, slot.quorums);
+      else if (slot.quorums === null) this.#takeIfAlone(slot);
     }
+  }
+
+  /** A list that was lost to corruption comes back from peers. The cluster's only member has none to wait for. */
+  #takeIfAlone(slot: Slot): void {
+    const { context, lists, owners } = this.#parts;
+    // A newcomer may learn the settings before the membership, so the participants decide.
+    const isGone = (node: string): boolean => owners.statusOf(node) === 'left' || owners.statusOf(node) === 'removed';
+    const others = owners.settings?.participants.filter(({ node }) => node !== context.node && !isGone(node));
+    if (others?.length === 0 && owners.statusOf(context.node) === 'up' && owners.members.length === 1)
+      lists.declare(slot, { state: 'ready', noted: [] });
   }
 
   nextMs(): number {

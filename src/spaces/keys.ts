@@ -1,9 +1,10 @@
 /**
- * The stored keys of spaces. Numbers are big-endian, and names are UTF-8.
+ * The stored keys of spaces. Numbers are big-endian, and names are UTF-8. The values of `D` and `P` keys end with a
+ * checksum (checked.ts), except for `Pu`.
  *
  *     S copy key      a key of the copy with this number (6 bytes), as the default space would store it
  *     D name          the copy's directory row
- *     Pi slot name    the row's digest, and whether the space is deleted
+ *     Pi slot name    the row's copy number and digest
  *     Ps slot         the XOR of the slot's digests, and the number of its rows
  *     Pd time name    the space has work at this time
  *     Pe copy         the keys of this copy are being deleted

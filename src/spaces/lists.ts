@@ -19,6 +19,7 @@ import {
   SLOTS,
   writeList,
 } from '../protocol/spaces.ts';
+import { checkedBytes } from './checked.ts';
 import type { Context } from './context.ts';
 import { written } from './directory.ts';
 import { entryOf, isSameList, mergeLists, Quorums } from './holder-list.ts';
@@ -75,8 +76,12 @@ export class Lists {
   constructor(parts: ListsParts) {
     this.#parts = parts;
     this.#context = parts.context;
-    for (const [key, value] of parts.context.store.range(LISTS, endOf(LISTS)))
-      this.#show(this.at(numberOfKey(key.slice(LISTS.length))), readList(new Reader(value)), value);
+    for (const [key, value] of parts.context.store.range(LISTS, endOf(LISTS))) {
+      const bytes = checkedBytes(key, value);
+      // A corrupt list counts as unknown. Peers resend it, and this member then catches up as after a rollback.
+      if (bytes === null) parts.context.corrupt(key);
+      else this.#show(this.at(numberOfKey(key.slice(LISTS.length))), readList(new Reader(bytes)), bytes);
+    }
   }
 
   at(number: number): Slot {
@@ -146,13 +151,18 @@ export class Lists {
 
   /** Recomputes all quorums, after the number of copies or this member's id has changed. */
   reset(): void {
-    for (const slot of this.slots) if (slot.list.length > 0) this.#set(slot, [...slot.list]);
+    for (const slot of this.slots) this.rewrite(slot);
+  }
+
+  /** Stores the slot's list again. */
+  rewrite(slot: Slot): void {
+    if (slot.list.length > 0) this.#set(slot, [...slot.list]);
   }
 
   #set(slot: Slot, list: HolderList): void {
     const context = this.#context;
     const bytes = written((writer) => writeList(writer, list));
-    context.put(LISTS + keyOfSlot(slot.number), bytes);
+    context.putChecked(LISTS + keyOfSlot(slot.number), bytes);
     context.isForced = true;
     this.#show(slot, list, bytes);
     slot.isSettled = false;

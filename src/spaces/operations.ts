@@ -3,7 +3,6 @@ import { HearsayError } from '../../crdts/error.ts';
 import { type Answer, type CopyCount, type Question, type RowDigest, ROWS_MAX } from '../protocol/spaces.ts';
 import type { Done } from './contract.ts';
 import type { Copies, CopiesParts } from './copies.ts';
-import { rowsIn } from './directory.ts';
 import { keyOfName } from './keys.ts';
 import type { Peer } from './peer.ts';
 import { ACCEPTED, REFUSED } from './peers.ts';
@@ -101,7 +100,7 @@ export class Operations {
 
   /** Merges the directories of all reachable members. Fails unless they include a serving holder of every slot. */
   list(prefix: string, after: string, done: Done<NamesPage>): void {
-    const { context, lists, peers } = this.#parts;
+    const { context, directory, lists, peers } = this.#parts;
     const reachable = peers.all().filter(({ node }) => peers.isReachable(node));
     this.#askAll(reachable, { type: 'ask-names', prefix, after }, (answers) => {
       const hasAnswered = (node: string): boolean => node === context.node || answers.has(node);
@@ -111,14 +110,14 @@ export class Operations {
         const text = `Cannot list all spaces: no holder of ${unlisted.length} slots answered. Retry when they are back.`;
         return done(new HearsayError('QuorumNotReached', text, { missing }));
       }
-      const own = rowsIn(context.store, prefix, after, ROWS_MAX);
+      const own = directory.rows.named(prefix, after, ROWS_MAX);
       done(null, mergePages([own, ...Array.from(answers.values(), ({ rows }) => rows)]));
     });
   }
 
   askedNames(peer: Peer, { id, prefix, after }: Extract<Question, { type: 'ask-names' }>): void {
-    const { context } = this.#parts;
-    const rows = rowsIn(context.store, prefix, after, ROWS_MAX);
+    const { context, directory } = this.#parts;
+    const rows = directory.rows.named(prefix, after, ROWS_MAX);
     context.afterDurable(() => peer.say({ ...ACCEPTED, id, rows }));
   }
 

@@ -4,7 +4,6 @@
  * A member is a *participant* once it has learned that spaces are enabled. An older build never becomes one, and so owns
  * nothing. Members may disagree about owners for a while. That is safe, because only holders count for quorums.
  */
-import { Reader } from '../../crdts/bytes.ts';
 import type { MemberStatus } from '../cluster/membership.ts';
 import { ownersOf } from '../cluster/placement.ts';
 import {
@@ -15,6 +14,7 @@ import {
   type Settings,
   writeSettings,
 } from '../protocol/spaces.ts';
+import { readChecked } from './checked.ts';
 import type { Context } from './context.ts';
 import type { KnownMember } from './contract.ts';
 import { written } from './directory.ts';
@@ -43,8 +43,11 @@ export class Owners {
   constructor(parts: OwnersParts) {
     this.#parts = parts;
     const saved = parts.context.store.get(SETTINGS);
-    if (saved === undefined) return;
-    const { copies, participants } = readSettings(new Reader(saved));
+    const settings = readChecked(SETTINGS, saved, readSettings);
+    // Spaces are then off here, until a peer sends the settings or they are enabled again.
+    if (saved !== undefined && settings === undefined) parts.context.corrupt(SETTINGS);
+    if (settings === undefined) return;
+    const { copies, participants } = settings;
     this.copies = copies;
     for (const participant of participants) this.#participants.set(participant.node, participant);
   }
@@ -110,11 +113,15 @@ export class Owners {
       if (this.#participants.size < ENTRIES_MAX - 1 || this.#participants.has(each.node))
         this.#participants.set(each.node, each);
     if (isMore) this.copies = copies;
-    if (isMore && before !== null) {
+    if (isMore && before !== null)
       this.#parts.context.log('warn', 'spaces were enabled twice with different copies; using the greater', { copies });
-      this.#parts.copiesChanged();
-    }
+    if (isMore) this.#parts.copiesChanged();
     this.#update(true, isMore);
+  }
+
+  /** Stores the settings again. */
+  rewrite(): void {
+    if (this.copies !== null) this.#update(true);
   }
 
   #isRemoved(node: string): boolean {
@@ -134,7 +141,7 @@ export class Owners {
     if (isWrong || isUnsaved) {
       for (const node of this.#participants.keys())
         if (this.#isRemoved(node) && node !== context.node) this.#participants.delete(node);
-      context.put(
+      context.putChecked(
         SETTINGS,
         written((writer) => writeSettings(writer, this.settings as Settings)),
       );

@@ -271,6 +271,8 @@ export class Spaces {
   /** Throws `SpacesOff`. */
   #checkOn(): CopyCount {
     if (this.copies !== null) return this.copies;
+    const stored = this.#parts.directory.size;
+    if (stored > 0) throw new HearsayError('SpacesOff', RESTORED, { stored });
     throw new HearsayError('SpacesOff', 'Spaces are not enabled in this cluster. Run "hearsay spaces enable" once.');
   }
 
@@ -378,5 +380,9 @@ export class Spaces {
     };
   }
 }
+
+const RESTORED =
+  'This store holds restored spaces, but spaces are not enabled here yet. Connect it to a member that has them enabled. ' +
+  'If none is left, remove the lost members ("hearsay members remove"), then run "hearsay spaces enable".';
 
 const NOT_YET = ['SpacesOff', 'This member has not learned that spaces are enabled.'] as const;

@@ -23,6 +23,9 @@ const KEYS_MAX = 1_500_000;
 
 /** The first byte of the keys of records and of dot-index groups (src/sync/key-spaces.ts). */
 const [RECORDS, GROUPS] = ['r'.charCodeAt(0), 'i'.charCodeAt(0)];
+/** A space's copy has the same keys behind a prefix (src/spaces/keys.ts). */
+const COPIES = 'S'.charCodeAt(0);
+const COPY_PREFIX_BYTES = 7;
 
 export class NewRows {
   readonly #bits = new Int32Array(BLOCKS * WORDS_A_BLOCK);
@@ -45,7 +48,7 @@ export class NewRows {
 
   /** Returns true only for the key of a record or group that was never written. */
   has(key: Key): boolean {
-    const letter = key.charCodeAt(0);
+    const letter = key.charCodeAt(key.charCodeAt(0) === COPIES ? COPY_PREFIX_BYTES : 0);
     if (letter !== RECORDS && letter !== GROUPS) return false;
     this.#look(key);
     const bits = this.#bits;
