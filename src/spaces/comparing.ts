@@ -70,7 +70,7 @@ export class Comparing {
     for (const slot of lists.slots) if (differs[slot.number % LIST_GROUPS] === true) lists.send(peer, slot);
     const shared = this.#sharedWith(peer);
     if (!differs.includes(true) && this.#sumOf(shared) === summary.sums)
-      for (const slot of shared) this.#equal(slot, peer);
+      for (const slot of shared) lists.compared(slot, peer.node);
     else peer.say({ type: 'sums', sums: shared.map(({ number }) => [number, directory.sums[number] as bigint]) });
   }
 
@@ -78,12 +78,9 @@ export class Comparing {
     const { directory, fetching, lists } = this.#parts;
     for (const [number, sum] of sums) {
       const slot = lists.at(number);
-      if (sum === directory.sums[number]) this.#equal(slot, peer);
-      else if (lists.isListed(slot)) fetching.want(slot, peer.node);
+      if (sum === directory.sums[number]) lists.compared(slot, peer.node);
+      // A sync goes both ways. If the holders fetched from a pending one, each would send it the whole slot.
+      else if (lists.isListed(slot) && slot.quorums?.serving.has(peer.node) === true) fetching.want(slot, peer.node);
     }
-  }
-
-  #equal(slot: Slot, { node }: Peer): void {
-    slot.hasCompared ||= this.#parts.lists.isListed(slot) && slot.quorums?.serving.has(node) === true;
   }
 }

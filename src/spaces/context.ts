@@ -14,6 +14,7 @@ import { SPACES_LIMITS, type SpacesEffect, type SpacesLimits, type SpacesOptions
 export class Context {
   readonly options: SpacesOptions;
   readonly limits: SpacesLimits;
+  readonly slotCount: number;
   /** For reading. Write through `put` and `delete`. */
   readonly store: Pick<OrderedStore, 'get' | 'range'>;
   readonly effects: SpacesEffect[] = [];
@@ -31,13 +32,14 @@ export class Context {
   constructor(options: SpacesOptions) {
     this.options = options;
     this.limits = { ...SPACES_LIMITS, ...options.limits };
+    this.slotCount = options.slotCount ?? SLOTS;
     this.store = options.store;
     this.node = options.node;
     this.now = options.now;
   }
 
   slotOf(name: string): number {
-    return shardOf(name, SLOTS, this.options.hash);
+    return shardOf(name, this.slotCount, this.options.hash);
   }
 
   put(key: Key, value: Uint8Array): void {

@@ -34,6 +34,8 @@ export interface SpacesOptions {
   /** Asks for a `tick` as soon as the current call has returned. */
   readonly wake: () => void;
   readonly limits?: Partial<SpacesLimits> | undefined;
+  /** For the simulator: fewer slots than `SLOTS`, the same on all members. */
+  readonly slotCount?: number | undefined;
 }
 
 export interface SpacesLimits {
@@ -80,7 +82,7 @@ export interface Channel {
 export interface SlotView {
   /** Null while the slot's holder list is unknown. It changes only right before `RunningCopy.holdersChanged`. */
   quorums(): Quorums | null;
-  /** Whether this member has compared the whole slot with another serving holder since it started, or there is none. */
+  /** Whether this member has compared the whole slot with the other serving holders since it started. */
   isVerified(): boolean;
 }
 

@@ -31,6 +31,7 @@ export class Copies {
   readonly #awake = new Set<Copy>();
   readonly #failed = new Map<Copy, HearsayError>();
   #lookMs = 0;
+  #holdCount = 0;
 
   constructor(parts: CopiesParts) {
     const { wake, randomBytes } = parts.context.options;
@@ -94,6 +95,25 @@ export class Copies {
       this.#cannotLoad(name, error);
       return null;
     }
+  }
+
+  /** Like `tryLoad`, and keeps the copy loaded until `letGo`. */
+  hold(name: string, reason: LoadReason): Copy | null {
+    const copy = this.tryLoad(name, reason);
+    if (copy === null) return null;
+    copy.holdCount++;
+    this.#holdCount++;
+    return copy;
+  }
+
+  letGo(copy: Copy): void {
+    copy.holdCount--;
+    this.#holdCount--;
+  }
+
+  /** Transfers take at most half of the room. Two members that fetch from each other could otherwise refuse each other. */
+  get mayHold(): boolean {
+    return 2 * this.#holdCount < this.#parts.context.limits.loadedMax;
   }
 
   #cannotLoad(space: string, error: unknown): { readonly code: string; readonly message: string } {

@@ -129,18 +129,17 @@ export class Fetching {
       if (isDone || copy.isEnded || context.now.monoMs >= copy.movedMs + context.limits.stallMs) {
         pull.isWhole &&= isDone;
         syncing.delete(copy);
-        copy.holdCount--;
+        copies.letGo(copy);
       }
     }
-    while (mayTransfer && syncing.size < SPACES_MAX && todo.length > 0) {
+    while (mayTransfer && copies.mayHold && syncing.size < SPACES_MAX && todo.length > 0) {
       const { name, digest } = todo.pop() as RowDigest;
       const mine = directory.get(name);
       if (mine?.isDeleted === true || mine?.digest === digest) continue;
-      const copy = copies.tryLoad(name, 'differs');
+      const copy = copies.hold(name, 'differs');
       // One space that cannot be loaded must not keep the others from syncing.
       if (copy === null) pull.isWhole = false;
       else {
-        copy.holdCount++;
         copy.movedMs = context.now.monoMs;
         syncing.add(copy);
       }
@@ -155,8 +154,8 @@ export class Fetching {
 
   #end({ slot, peer, syncing, isVerified }: Pull, isWhole: boolean): void {
     this.#pulls.delete(slot);
-    for (const copy of syncing) copy.holdCount--;
-    if (isWhole && slot.quorums?.serving.has(peer.node) === true) slot.hasCompared = true;
+    for (const copy of syncing) this.#parts.copies.letGo(copy);
+    if (isWhole) this.#parts.lists.compared(slot, peer.node);
     if (isWhole && isVerified) slot.fetched.add(peer.node);
     this.#parts.ended(slot, isWhole && isVerified);
   }
@@ -168,7 +167,8 @@ export class Fetching {
     const slot = lists.at(question.slot);
     if (!lists.merge(peer, question) || !lists.isListed(slot)) return peer.say({ ...REFUSED, id });
     const rows = directory.page(slot.number, question.after, ROWS_MAX);
-    const isVerified = lists.isVerified(slot);
+    // The only serving holder stays verified when this newcomer becomes the second.
+    const isVerified = (slot.isVerified = lists.isVerified(slot));
     context.afterDurable(() => peer.say({ ...ACCEPTED, id, isVerified, rows }));
   }
 }

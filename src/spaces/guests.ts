@@ -92,23 +92,25 @@ export class Guests {
       if (isErased && copy.row !== undefined) copies.erase(copy.row);
       if (copy.isEnded || copy.isPinned || context.now.monoMs >= copy.movedMs + context.limits.idleMs / 2) {
         syncing.delete(copy);
-        copy.holdCount--;
+        copies.letGo(copy);
       }
     }
     if (pass.unansweredCount > 0) return;
-    while (syncing.size < SPACES_MAX && todo.length > 0) this.#settle(pass, todo.pop() as Pass['todo'][number]);
-    if (syncing.size > 0) return;
+    while (copies.mayHold && syncing.size < SPACES_MAX && todo.length > 0)
+      this.#settle(pass, todo.pop() as Pass['todo'][number]);
+    if (syncing.size > 0 || todo.length > 0) return;
     if (pass.after === null) this.#end(pass);
     else this.#offer(pass, pass.after);
   }
 
   #offer(pass: Pass, after: string): void {
     const { copies, directory, peers } = this.#parts;
+    const holders = [...pass.quorums.listed].flatMap((node) => peers.to(node) ?? []);
+    if (holders.length === 0) return this.#end(pass);
     const page = directory.page(pass.slot.number, after, ROWS_MAX);
     const rows = page.filter(({ name }) => copies.get(name)?.isPinned !== true);
-    const holders = [...pass.quorums.listed].flatMap((node) => peers.to(node) ?? []);
     pass.after = page.length < ROWS_MAX ? null : (page.at(-1) as RowDigest).name;
-    if (rows.length === 0 || holders.length === 0) return this.#advance(pass);
+    if (rows.length === 0) return this.#advance(pass);
     const items = new Map(rows.map((row) => [row.name, { row, holders: new Set<string>() }]));
     pass.todo.push(...items.values());
     pass.unansweredCount = holders.length;
@@ -132,9 +134,8 @@ export class Guests {
     if (isSame && quorums.isHandedOver(holders)) return copies.erase(row);
     // Syncing helps only if a connected holder lacks something.
     const isLacking = (node: string): boolean => peers.to(node) !== undefined && !(isSame && holders.has(node));
-    const copy = row.isDeleted || ![...quorums.listed].some(isLacking) ? null : copies.tryLoad(row.name, 'guest');
+    const copy = row.isDeleted || ![...quorums.listed].some(isLacking) ? null : copies.hold(row.name, 'guest');
     if (copy === null) return;
-    copy.holdCount++;
     copy.want();
     context.count('guest: streamed');
     syncing.add(copy);
@@ -148,7 +149,7 @@ export class Guests {
 
   #end({ slot, syncing }: Pass): void {
     this.#passes.delete(slot);
-    for (const copy of syncing) copy.holdCount--;
+    for (const copy of syncing) this.#parts.copies.letGo(copy);
   }
 
   /** Answers an offer with this holder's rows of those names, after adopting the offer's deletions. */

@@ -74,6 +74,12 @@ export class HandOver {
     return this.#waiting.size > 0 ? this.#retryMs : Number.POSITIVE_INFINITY;
   }
 
+  /** Whether a holder has shown that it knows that this member does not hold the slot. Otherwise it could wait forever. */
+  isKnownReleased({ list, quorums, confirmed }: Slot): boolean {
+    const state = entryOf(list, this.#parts.context.node)?.state;
+    return state === undefined || (state === 'released' && [...confirmed].some((node) => quorums?.ready.has(node)));
+  }
+
   #step(slot: Slot, quorums: Quorums): void {
     const { context, lists, owners } = this.#parts;
     // Until the membership is known, or after its removal, a member decides nothing.
@@ -89,8 +95,8 @@ export class HandOver {
     const hasNews = state !== 'released' && noted.some((node) => !own?.noted.includes(node));
     const next = hasNews ? state : this.#nextState(slot, quorums, state);
     if (next === state && !hasNews) return;
-    if (next === 'released') slot.hasCompared = false;
-    else if (state === 'pending' && next === 'ready') slot.hasCompared = true;
+    if (next === 'released') slot.doubt();
+    else if (state === 'pending' && next === 'ready') slot.isVerified = true;
     lists.declare(slot, { state: next, noted });
   }
 
@@ -105,7 +111,8 @@ export class HandOver {
     }
     // ⚑ drain-first: two ready holders could otherwise each count the other, and both release.
     if (state === 'ready') return 'draining';
-    if (state === 'released' || quorums.isHandedOver(slot.confirmed)) return 'released';
+    if (state === 'released' ? !owners.isDraining || this.isKnownReleased(slot) : quorums.isHandedOver(slot.confirmed))
+      return 'released';
     this.#askToConfirm(slot, quorums);
     return state;
   }

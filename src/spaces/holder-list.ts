@@ -27,6 +27,10 @@ export const stateOf = (list: HolderList, node: string): HolderState => entryOf(
 
 export const isServing = (state: HolderState): boolean => state === 'ready' || state === 'draining';
 
+/** It stays encodable, whatever version a peer has sent. */
+export const nextVersion = (entry: { readonly version: number } | undefined): number =>
+  Math.min((entry?.version ?? 0) + 1, Number.MAX_SAFE_INTEGER);
+
 /** Only a member whose disk was rolled back can use a version twice. Any order works if all members use the same one. */
 const compareEntries = (a: HolderEntry, b: HolderEntry): number =>
   a.version - b.version ||

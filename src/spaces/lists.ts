@@ -16,13 +16,12 @@ import {
   type HolderList,
   LIST_GROUPS,
   readList,
-  SLOTS,
   writeList,
 } from '../protocol/spaces.ts';
 import { checkedBytes } from './checked.ts';
 import type { Context } from './context.ts';
 import { written } from './directory.ts';
-import { entryOf, isSameList, mergeLists, Quorums } from './holder-list.ts';
+import { entryOf, isSameList, mergeLists, nextVersion, Quorums } from './holder-list.ts';
 import { endOf, keyOfSlot, LISTS, numberOfKey } from './keys.ts';
 import type { Peer } from './peer.ts';
 import type { Peers } from './peers.ts';
@@ -43,8 +42,10 @@ export class Slot {
   readonly confirmed = new Set<string>();
   /** The holders from which this member has fetched the whole slot under this list. */
   readonly fetched = new Set<string>();
-  /** This member has compared the slot with another serving holder since it started. */
-  hasCompared = false;
+  /** The serving holders with which this member has compared the slot since it started. */
+  readonly compared = new Set<string>();
+  /** See `Lists.isVerified`. */
+  isVerified = false;
 
   constructor(number: number) {
     this.number = number;
@@ -52,6 +53,12 @@ export class Slot {
 
   get fence(): Fence {
     return { slot: this.number, list: this.list };
+  }
+
+  /** This member can no longer vouch for the slot. */
+  doubt(): void {
+    this.isVerified = false;
+    this.compared.clear();
   }
 }
 
@@ -66,7 +73,7 @@ export interface ListsParts {
 }
 
 export class Lists {
-  readonly slots: readonly Slot[] = Array.from({ length: SLOTS }, (_, number) => new Slot(number));
+  readonly slots: readonly Slot[];
   readonly #parts: ListsParts;
   readonly #context: Context;
   /** Per peer: the slots to send once they are settled, and whether to ask for its list in return. */
@@ -76,6 +83,7 @@ export class Lists {
   constructor(parts: ListsParts) {
     this.#parts = parts;
     this.#context = parts.context;
+    this.slots = Array.from({ length: parts.context.slotCount }, (_, number) => new Slot(number));
     for (const [key, value] of parts.context.store.range(LISTS, endOf(LISTS))) {
       const bytes = checkedBytes(key, value);
       // A corrupt list counts as unknown. Peers resend it, and this member then catches up as after a rollback.
@@ -98,10 +106,22 @@ export class Lists {
 
   /**
    * ⚑ slot-verified: after a start, this member's disk may be an older copy. It vouches for a slot only once it has
-   * compared that slot with another serving holder. Having caught up on the default space says nothing about it.
+   * compared that slot with every other serving holder that is up, and at least one. Any single holder may lack a write
+   * that this one has lost. Having caught up on the default space says nothing about it.
    */
-  isVerified({ hasCompared, quorums }: Slot): boolean {
-    return hasCompared || (quorums !== null && [...quorums.serving].every((node) => node === this.#context.node));
+  isVerified(slot: Slot): boolean {
+    if (slot.isVerified || slot.quorums === null) return slot.isVerified;
+    const others = [...slot.quorums.serving].filter((node) => node !== this.#context.node);
+    if (others.length === 0) return true;
+    const isSettled = (node: string): boolean => slot.compared.has(node) || this.#parts.peers.isAway(node);
+    return (slot.isVerified = slot.compared.size > 0 && others.every(isSettled));
+  }
+
+  /** This member has everything that another one had in the slot. */
+  compared(slot: Slot, node: string): void {
+    if (slot.isVerified || !this.isListed(slot) || slot.quorums?.serving.has(node) !== true) return;
+    slot.compared.add(node);
+    this.isVerified(slot);
   }
 
   /** One hash per group of slots. */
@@ -114,7 +134,7 @@ export class Lists {
   /** Changes this member's own entry. */
   declare(slot: Slot, change: Pick<HolderEntry, 'state' | 'noted'>, list = slot.list): void {
     const { node } = this.#context;
-    const version = (entryOf(list, node)?.version ?? 0) + 1;
+    const version = nextVersion(entryOf(list, node));
     this.#set(slot, mergeLists(list, [{ ...change, node, version }]));
     this.#context.count(`slot: ${change.state}`);
     for (const peer of this.#parts.peers.all()) this.send(peer, slot);
@@ -145,7 +165,7 @@ export class Lists {
   /** A peer has an entry of this member that is missing here, so this disk was rolled back. It must catch up again. */
   #refute(slot: Slot, list: HolderList, { state, noted }: HolderEntry): void {
     this.#context.count('slot: rolled back');
-    slot.hasCompared = false;
+    slot.doubt();
     this.declare(slot, { state: state === 'released' ? state : 'pending', noted }, list);
   }
 

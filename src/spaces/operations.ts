@@ -71,7 +71,8 @@ export class Operations {
           this.#promised = null;
           return done(refused(BUSY, { missing: others.filter((node) => !answers.has(node)) }));
         }
-        owners.merge({ copies, participants: [] });
+        // A member that knew only of itself and this one would declare itself a holder of every slot.
+        owners.merge({ copies, participants: others.map((node) => ({ node, version: 0, isDraining: false })) });
         for (const slot of lists.slots) lists.declare(slot, { state: 'ready', noted: [] });
         context.afterDurable(() => done(null));
       },

@@ -18,6 +18,7 @@ import { readChecked } from './checked.ts';
 import type { Context } from './context.ts';
 import type { KnownMember } from './contract.ts';
 import { written } from './directory.ts';
+import { nextVersion } from './holder-list.ts';
 import { SETTINGS } from './keys.ts';
 
 export interface OwnersParts {
@@ -71,7 +72,7 @@ export class Owners {
 
   /** The members that have not left and were not removed. */
   get members(): string[] {
-    return [...this.#statuses].filter(([, status]) => status !== 'left' && status !== 'removed').map(([node]) => node);
+    return [...this.#statuses.keys()].filter((node) => !this.#isGone(node));
   }
 
   /** All candidates, from the best owner of the slot to the worst. */
@@ -96,7 +97,7 @@ export class Owners {
   /** A draining member owns nothing. A restart ends draining. */
   drain(isDraining: boolean): void {
     this.#isDraining = isDraining;
-    if (this.copies !== null) this.#update(false);
+    if (this.copies !== null) this.#update(false, true);
   }
 
   /** Adopts settings. If two parts of a cluster enabled spaces separately, the greater number of copies wins. */
@@ -105,7 +106,7 @@ export class Owners {
     const isMore = before === null || (before !== 'all' && (copies === 'all' || copies > before));
     const newer = participants.filter((each) => {
       const known = this.#participants.get(each.node);
-      if (known === undefined) return !this.#isRemoved(each.node);
+      if (known === undefined) return !this.#isGone(each.node);
       return each.version > known.version || (each.version === known.version && each.isDraining && !known.isDraining);
     });
     if (!isMore && newer.length === 0) return;
@@ -124,8 +125,10 @@ export class Owners {
     if (this.copies !== null) this.#update(true);
   }
 
-  #isRemoved(node: string): boolean {
-    return this.#statuses.get(node) === 'removed';
+  /** A member that returns after leaving announces itself again. */
+  #isGone(node: string): boolean {
+    const status = this.#statuses.get(node);
+    return status === 'removed' || status === 'left';
   }
 
   #update(isUnsaved: boolean, hasChanged = false): void {
@@ -135,12 +138,12 @@ export class Owners {
     if (isWrong)
       this.#participants.set(context.node, {
         node: context.node,
-        version: (own?.version ?? 0) + 1,
+        version: nextVersion(own),
         isDraining: this.#isDraining,
       });
     if (isWrong || isUnsaved) {
       for (const node of this.#participants.keys())
-        if (this.#isRemoved(node) && node !== context.node) this.#participants.delete(node);
+        if (this.#isGone(node) && node !== context.node) this.#participants.delete(node);
       context.putChecked(
         SETTINGS,
         written((writer) => writeSettings(writer, this.settings as Settings)),

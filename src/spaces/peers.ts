@@ -10,6 +10,9 @@ interface Asked {
   readonly answered: (answer: Answer | null) => void;
 }
 
+/** A member that starts dials all others at once. They get this many times `retryMs` more than the first. */
+const DIALLING_FACTOR = 10;
+
 export class Peers {
   /** The members that the failure detector suspects. */
   readonly suspects = new Set<string>();
@@ -21,6 +24,7 @@ export class Peers {
   readonly #asked = new Map<number, Asked>();
   readonly #later: (() => void)[] = [];
   #lastId = 0;
+  #dialledMs = Number.POSITIVE_INFINITY;
 
   constructor(context: Context) {
     this.#context = context;
@@ -31,6 +35,8 @@ export class Peers {
       this.#later.push(action);
       this.#context.options.wake();
     });
+    const { now, limits } = this.#context;
+    this.#dialledMs = Math.min(this.#dialledMs, now.monoMs + DIALLING_FACTOR * limits.retryMs);
     this.#byLink.set(link, peer);
     this.#byNode.set(node, peer);
     return peer;
@@ -58,6 +64,11 @@ export class Peers {
   /** Whether the member is connected and not suspected. */
   isReachable(node: string): boolean {
     return this.to(node) !== undefined && !this.suspects.has(node);
+  }
+
+  /** Whether the member is unreachable, and has had the time to connect since this one started. */
+  isAway(node: string): boolean {
+    return this.#context.now.monoMs >= this.#dialledMs && !this.isReachable(node);
   }
 
   all(): Peer[] {

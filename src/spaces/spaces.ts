@@ -167,7 +167,7 @@ export class Spaces {
         // The new id is in no holder list, so every copy becomes a guest copy.
         context.node = node;
         this.#copies.renamed();
-        for (const slot of lists.slots) slot.hasCompared = false;
+        for (const slot of lists.slots) slot.doubt();
         lists.reset();
       }
       owners.setMembers(members);
@@ -339,7 +339,7 @@ export class Spaces {
   /** ⚑ leave-spaces: whether this member holds no slot, and the holders have everything that it still stores. */
   get isHandedOver(): boolean {
     const { directory, lists } = this.#parts;
-    if (lists.slots.some((slot) => lists.isListed(slot) || !slot.isSettled)) return false;
+    if (!lists.slots.every((slot) => slot.isSettled && this.#handOver.isKnownReleased(slot))) return false;
     const loaded = [...this.#copies.all()].filter(({ row, running }) => row !== undefined || running.isDirty);
     return loaded.length === directory.size && loaded.every((copy) => this.#guests.isCovered(copy));
   }

@@ -2,7 +2,6 @@
  * Background work for spaces that nobody uses: loading those with tombstones, expiries or unfinished removals, the
  * scrub, and deleting the keys of erased copies. All of it is rate-limited, whatever the number of spaces.
  */
-import { SLOTS } from '../protocol/spaces.ts';
 import type { Copies, CopiesParts } from './copies.ts';
 import type { Copy } from './copy.ts';
 
@@ -26,10 +25,10 @@ export class Upkeep {
   #after = '';
 
   constructor(parts: UpkeepParts) {
-    const { now, limits, options } = parts.context;
+    const { now, limits, options, slotCount } = parts.context;
     this.#parts = parts;
     this.#stepMs = now.monoMs + limits.dueMs;
-    this.#slot = Math.floor(options.random() * SLOTS);
+    this.#slot = Math.floor(options.random() * slotCount);
   }
 
   advance(): void {
@@ -70,19 +69,21 @@ export class Upkeep {
     const copy = this.#scrubbed ?? this.#nextToScrub();
     if (copy === null) return;
     const isDone = copy.isEnded || copy.running.scrub();
-    if (isDone) copy.holdCount--;
+    if (isDone) this.#parts.copies.letGo(copy);
     this.#scrubbed = isDone ? null : copy;
   }
 
   #nextToScrub(): Copy | null {
-    const { copies, directory } = this.#parts;
-    for (let count = 0; count <= SLOTS; count++) {
+    const { context, copies, directory } = this.#parts;
+    for (let count = 0; count <= context.slotCount; count++) {
       const [row] = directory.counts[this.#slot] === 0 ? [] : directory.page(this.#slot, this.#after, 1);
       this.#after = row?.name ?? '';
-      if (row === undefined) this.#slot = (this.#slot + 1) % SLOTS;
+      if (row === undefined) this.#slot = (this.#slot + 1) % context.slotCount;
       else {
-        const copy = row.isDeleted ? null : copies.tryLoad(row.name, 'scrub');
-        if (copy !== null) copy.holdCount++;
+        const wasLoaded = copies.get(row.name) !== undefined;
+        const copy = row.isDeleted ? null : copies.hold(row.name, 'scrub');
+        // Unless something else uses it meanwhile, it is unloaded as soon as it is checked.
+        if (copy !== null && !wasLoaded) copy.movedMs = Number.NEGATIVE_INFINITY;
         return copy;
       }
     }
