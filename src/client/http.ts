@@ -130,7 +130,12 @@ export class Sender {
   readonly base: URL;
   readonly options: SenderOptions;
 
-  constructor(url: string | URL, options: SenderOptions) {
+  /** What replaces `/v1/` in paths. */
+  readonly #root: string;
+
+  /** With `space`, paths under `/v1/` address that space. Throws `InvalidUrl`, `InvalidToken`, `InvalidSpace`. */
+  constructor(url: string | URL, options: SenderOptions, space?: string) {
+    this.#root = space === undefined ? '/v1/' : `${spacePath(space)}/`;
     this.base = nodeUrl(String(url));
     if (options.token !== undefined && !/^[\u0021-\u007e]+$/.test(options.token)) {
       throw new ClientError('InvalidToken', 'A token must be ASCII and begin with ht1_.');
@@ -148,7 +153,9 @@ export class Sender {
 
   /** Returns the full URL for a path such as `/v1/status`. */
   urlOf(path: string, query: Query = {}): string {
-    return this.base.origin + this.base.pathname.replace(/\/$/, '') + path + queryText(query);
+    return (
+      this.base.origin + this.base.pathname.replace(/\/$/, '') + path.replace(/^\/v1\//, this.#root) + queryText(query)
+    );
   }
 
   /** Returns the response's JSON object, not decoded. Throws `ClientError`, or the reason of an aborted signal. */
@@ -373,6 +380,12 @@ export function encoded(text: string): string {
   // A lone surrogate has no UTF-8 encoding.
   if (/\p{Surrogate}/u.test(text)) throw new ClientError('InvalidValue', 'Text has a lone surrogate.');
   return encodeURIComponent(text);
+}
+
+/** Throws `InvalidSpace` for a name that `fetch` would normalise away, and so address the default space. */
+export function spacePath(name: string): string {
+  if (typeof name === 'string' && !/^\.{0,2}$/.test(name)) return `/v1/spaces/${encoded(name)}`;
+  throw new ClientError('InvalidSpace', `A space's name must be a string other than "", "." and "..".`);
 }
 
 function queryText(query: Query): string {

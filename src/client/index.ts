@@ -63,12 +63,12 @@ export {
   Client,
   type ClientOptions,
   type IssueOptions,
-  type ListOptions,
   type RemoteAgreement,
-  type RemoteSession,
-  type ReportPage,
   type TokenOptions,
 } from './client.ts';
+export type { ShardedKeys } from './sharded.ts';
+export type { BackupOptions, ListOptions, RemoteSession, RemoteSpace, ReportPage } from './space.ts';
+export type { Placement, RemoteSpaces, SpaceChange, SpaceLocation, SpaceNames } from './spaces.ts';
 export type { ServerEvent } from './events.ts';
 export {
   type BiasOption,

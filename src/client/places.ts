@@ -25,6 +25,11 @@ export interface ReadOptions extends WaitOptions {
 export interface WriteOptions extends WaitOptions {
   /** Write quorum: wait until this many members, including the node itself, have stored the write durably. */
   readonly w?: Level | undefined;
+  /**
+   * In a named space: members that are not holders count towards `w`, and the node stores the write if it reaches no
+   * holder. The result's `isSloppy` says whether that happened.
+   */
+  readonly sloppy?: boolean | undefined;
   /** 1–128 ASCII characters. A write that is repeated with the same key within 10 minutes is applied once. */
   readonly idempotencyKey?: string | undefined;
 }
@@ -115,12 +120,12 @@ async function write<Answer extends Written>(
   requests: Requests,
   { key, fields }: Address,
   method: string,
-  { w, timeoutMs, idempotencyKey, signal }: WriteOptions = {},
+  { w, sloppy, timeoutMs, idempotencyKey, signal }: WriteOptions = {},
   query: Query = {},
   body?: object,
 ): Promise<Answer> {
   return requests.ask<Answer>(method, `/v1/keys/${keySegment(key)}`, {
-    query: { field: fields, w, timeoutMs, ...query },
+    query: { field: fields, w, sloppy, timeoutMs, ...query },
     headers: idempotencyKey === undefined ? {} : { 'idempotency-key': idempotencyKey },
     body,
     waitMs: timeoutMs,
@@ -163,7 +168,7 @@ export class RemoteCounter extends Handle {
     return BigInt((await this.value(options)) as number | bigint);
   }
 
-  /** Adds a safe integer, positive or negative. The result includes the new sum. */
+  /** Adds a safe integer, positive or negative. The result has the new sum, unless the write was stored as a hint. */
   async add(amount = 1, options?: WriteOptions): Promise<Written & { readonly value: number | bigint }> {
     // JSON cannot carry these values. The node rejects all other invalid amounts.
     if (!Number.isFinite(amount)) {
@@ -171,7 +176,7 @@ export class RemoteCounter extends Handle {
       throw new ClientError('InvalidAmount', text, { facts: { amount: String(amount) } });
     }
     const answer = await this.write<Written & { value: Json }>('POST', options, { op: 'add', amount });
-    return { ...answer, value: fromAnswer(answer.value) as number | bigint };
+    return { ...answer, value: (answer.value && fromAnswer(answer.value)) as number | bigint };
   }
 
   subtract(amount = 1, options?: WriteOptions): Promise<Written & { readonly value: number | bigint }> {

@@ -16,6 +16,8 @@ export interface Written {
   readonly dots: readonly string[];
   /** Ids of the members that acknowledged the write. Present only if `w` was set. */
   readonly acknowledged?: readonly string[];
+  /** Whether the write relies on members that are not holders of its space. Present only if `sloppy` was set. */
+  readonly isSloppy?: boolean;
 }
 
 /** The value of one type at a place. */
@@ -236,6 +238,8 @@ export interface Rights {
   readonly prefixes: readonly string[] | null;
   /** The key prefixes that it may write. Null means all keys. */
   readonly writable: readonly string[] | null;
+  /** The named spaces that a user token covers, each by its name or by a prefix of names. */
+  readonly spaces?: readonly { readonly name?: string; readonly prefix?: string; readonly mode: 'read' | 'write' }[];
   /** Null if it sent no token. */
   readonly token: { readonly id: string; readonly expiresMs: number | null } | null;
 }

@@ -17,6 +17,8 @@ export interface Writes extends PromiseLike<Written> {
 export interface Written {
   readonly dots: readonly string[];
   readonly acknowledged: readonly string[];
+  /** Whether members that are not holders of the space counted towards the quorum. */
+  readonly isSloppy?: boolean | undefined;
   /** Returns only the last `count` dots. A large removal can have a million. */
   readonly latest?: (count: number) => readonly string[];
 }
@@ -149,7 +151,13 @@ export interface ApiStore extends ApiPlaces {
   /** Writes the items in one batch. */
   import(items: readonly ApiItem[]): Promise<object>;
   /** Returns a view of the store whose writes use these options. */
-  with(options: Waiting & { readonly w?: Level | undefined; readonly operationId?: string | undefined }): ApiPlaces;
+  with(
+    options: Waiting & {
+      readonly w?: Level | undefined;
+      readonly operationId?: string | undefined;
+      readonly sloppy?: boolean | undefined;
+    },
+  ): ApiPlaces;
   /** Pulls what `r` members have under the key into this store. */
   refresh(key: string, options: Waiting & { readonly r: Level }): Promise<unknown>;
   /** Resolves once this store has everything that the token's session has seen. */

@@ -1,11 +1,12 @@
 /**
- * The HTTP API `/v1`: three entry points that share one pipeline. docs/reference/HTTP.md is the contract, and routes.ts
+ * The HTTP API `/v1`: four entry points that share one pipeline. docs/reference/HTTP.md is the contract, and routes.ts
  * lists the routes. If the node serves a web app, `handle` serves its files at all other paths (files.ts).
  * `handleWithConsole` serves the web console in its place (console.ts).
  *
  *     handle: HTTP request ───────┐                   ┌─▶ JSON, text, events, bytes (sending.ts)
  *     askFor: WebSocket upgrade ──┼─▶ pipeline.ts ────┤
- *     ask:    in-process call ────┘                   └─▶ any error: problem+json (problem.ts)
+ *     ask:    in-process call ────┤                   └─▶ any error: problem+json (problem.ts)
+ *     accept: forwarded request ──┘
  *
  * Invariants: every request ends in a response or a closed connection. Memory stays within the limits, whatever a
  * client sends or leaves unread. A write is acknowledged only after it is durable on this node.
@@ -13,24 +14,31 @@
 import { randomUUID } from 'node:crypto';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { HearsayError } from '../../crdts/error.ts';
+import type { Channel } from '../spaces/contract.ts';
 import type { HttpMeter } from '../telemetry/http-meter.ts';
 import type { Span, Spans } from '../telemetry/spans.ts';
 import { logFieldsOf, parseTraceparent } from '../telemetry/trace-context.ts';
+import type { ApiSpaces } from './api-spaces.ts';
 import type { ApiStore, Logger } from './api-store.ts';
-import type { Authority } from './callers.ts';
+import { type Authority, callerAs, OWNER } from './callers.ts';
 import type { ConsoleFiles } from './console.ts';
 import { corsHeaders, preflightHeaders } from './cors.ts';
 import { ended } from './events.ts';
 import type { Files } from './files.ts';
 import { closing, Pipeline, type Visit } from './pipeline.ts';
 import { closeWithClient, takeTurn, type Turn } from './pipelined.ts';
-import { isExpected } from './problem.ts';
+import { isExpected, problemOf } from './problem.ts';
 import { type Reply, refusalOf } from './reply.ts';
 import { BodyReader, invalidRequest, segmentsOf } from './request.ts';
 import type { Body, Context, Headers } from './route.ts';
 import { isOfApi } from './routes.ts';
+import { runningNodeOf } from './running-node.ts';
 import { refuse, send } from './sending.ts';
 import type { Slot } from './slots.ts';
+import { NotRun } from './spaces/dispatch.ts';
+import { type Received, readRequest, writeFailure, writeReply } from './spaces/forwarded.ts';
+import { Tunnel } from './spaces/tunnel.ts';
+import { DONE, NOT_RUN } from './spaces/wire.ts';
 
 export type { ApiStore, Logger } from './api-store.ts';
 export { type Reply, responseOf } from './reply.ts';
@@ -50,6 +58,8 @@ export interface ApiOptions extends Partial<Pick<Context, 'leave' | 'metrics' | 
   readonly meter?: HttpMeter | undefined;
   /** Returns true if the node was removed from its cluster. Responses to writes then carry a warning. */
   readonly isRemoved?: (() => boolean) | undefined;
+  /** Returns the named spaces. Default: those of the store's running node. */
+  readonly spaces?: (() => ApiSpaces | undefined) | undefined;
   /** Traces requests. */
   readonly spans?: Spans | null | undefined;
 }
@@ -92,6 +102,8 @@ export interface Api {
    * is aborted. An event stream ends when its token expires or is revoked, or when the API closes.
    */
   askFor(upgraded: Upgraded): Promise<Reply>;
+  /** Answers the request that another member forwards over this channel. Never throws. */
+  accept(channel: Channel): void;
   /** Ends event streams, rejects new requests, and resolves when those in progress have finished. Idempotent. */
   close(): Promise<void>;
 }
@@ -111,6 +123,7 @@ export function createApi(store: ApiStore, options: ApiOptions = {}): Api {
   const { logger, authority = null, cors = [], files, loadConsole, meter, spans = null } = options;
   const pipeline = new Pipeline({
     store,
+    spaces: options.spaces ?? (() => (runningNodeOf(store) as { spaces?: ApiSpaces } | undefined)?.spaces),
     admission: { authority, origins: cors },
     spans,
     isRemoved: options.isRemoved,
@@ -227,7 +240,7 @@ export function createApi(store: ApiStore, options: ApiOptions = {}): Api {
       requestId: requestIdOf(headers['x-request-id']),
       traceparent: traceparentOf(headers),
       beginMs: performance.now(),
-      body: () => ({}),
+      body: () => ({ json: {} }),
       signal: () => (visit.slot as Slot).controller.signal,
       told: {},
     };
@@ -260,7 +273,7 @@ export function createApi(store: ApiStore, options: ApiOptions = {}): Api {
       requestId: requestIdOf(headers['x-request-id']),
       traceparent: traceparentOf(headers),
       beginMs: performance.now(),
-      body: () => objectOf(body),
+      body: () => ({ json: objectOf(body) }),
       signal: () => signal ?? new AbortController().signal,
       told,
     };
@@ -276,6 +289,62 @@ export function createApi(store: ApiStore, options: ApiOptions = {}): Api {
     }
   }
 
+  // ---------------------------------------------------------------- forwarded by another member
+
+  function accept(channel: Channel): void {
+    const tunnel = new Tunnel(channel);
+    const done: Promise<void> = readRequest(tunnel)
+      .then(
+        (received) => (received === undefined || pipeline.isClosing ? NOT_RUN : serveForwarded(tunnel, received)),
+        () => NOT_RUN,
+      )
+      .catch(() => 'Internal')
+      .then((code) => {
+        tunnel.close(code);
+        underWay.delete(done);
+      });
+    underWay.add(done);
+  }
+
+  /** Returns the code with which to close the tunnel. The forwarder counts the response in its metrics. */
+  async function serveForwarded(tunnel: Tunnel, { request, body }: Received): Promise<string> {
+    const { method, url, headers, token, requestId, traceparent } = request;
+    const visit: Visit = {
+      method,
+      url,
+      headers,
+      request: null,
+      forwardedFor: token === null ? OWNER : callerAs(token),
+      requestId,
+      traceparent,
+      beginMs: performance.now(),
+      body: () => body ?? { json: {} },
+      signal: () => (visit.slot as Slot).controller.signal,
+      told: {},
+    };
+    if (tunnel.closedAs !== undefined) return NOT_RUN;
+    // The pipeline takes a slot before its first wait.
+    tunnel.onClose = () => visit.slot?.abort(closing());
+    let [status, code]: [number, string | null] = [200, null];
+    try {
+      const reply = await pipeline.answer(visit);
+      const { controller } = visit.slot as Slot;
+      await writeReply(tunnel, { ...reply, headers: { ...reply.headers, ...visit.told } }, controller);
+    } catch (error) {
+      ({ status, code } = problemOf(error));
+      if (error instanceof NotRun) return NOT_RUN;
+      note(visit, error);
+      await writeFailure(tunnel, error, visit.told);
+    } finally {
+      if (visit.slot !== undefined) slots.end(visit.slot);
+      visit.slot?.abort(closing());
+      endSpan(visit.span ?? null, status, code);
+      const route = visit.route?.path ?? null;
+      logger?.debug({ ...logFieldsOf(visit), method, route, status, code }, 'forwarded request completed');
+    }
+    return DONE;
+  }
+
   function note(visit: Visit, error: unknown): void {
     const { method } = visit;
     if (!isExpected(error)) logger?.error({ ...logFieldsOf(visit), method, error }, 'request failed');
@@ -286,6 +355,7 @@ export function createApi(store: ApiStore, options: ApiOptions = {}): Api {
     handleWithConsole: listenerOf((visit) => (isOfConsole(visit) ? loadConsole?.() : undefined)),
     ask,
     askFor,
+    accept,
     close: () => pipeline.close(underWay),
   };
 }

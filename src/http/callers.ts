@@ -15,7 +15,9 @@ import type { IncomingMessage } from 'node:http';
 import { HearsayError } from '../../crdts/error.ts';
 import { refusalOf, type TokenCheck, verifyToken } from '../auth/issuer.ts';
 import type { ClusterKey } from '../auth/key.ts';
+import type { TokenClaims } from '../auth/token.ts';
 import { writableOf } from '../cluster/grants.ts';
+import { grantIn, spaceNotCovered } from '../cluster/space-grants.ts';
 import { isForeignPage, isOnThisMachine, isOwnHost, originOf } from './browsers.ts';
 import type { Query } from './request.ts';
 import { type Caller, type Needs, NEEDS, type Route } from './route.ts';
@@ -81,12 +83,33 @@ function callerWith(text: string, authority: Authority | null): Caller {
     throw refused('This node has no cluster key to verify it with. Connect from the same machine, without a token.');
   const { key, isRevoked } = authority;
   try {
-    const token = verifyToken(text, key, { isRevoked, nowMs: Date.now() });
-    return { mode: token.mode, prefixes: token.prefixes.includes('') ? null : token.prefixes, token };
+    return callerAs(verifyToken(text, key, { isRevoked, nowMs: Date.now() }));
   } catch (error) {
     if (error instanceof HearsayError && error.code === 'InvalidToken') throw refused(error.message);
     throw error;
   }
+}
+
+export const callerAs = (token: TokenClaims): Caller => ({
+  mode: token.mode,
+  prefixes: token.prefixes.includes('') ? null : token.prefixes,
+  token,
+});
+
+export const coversSpace = ({ token }: Caller, space: string): boolean =>
+  token === null || grantIn(token, space) !== null;
+
+/** Returns the caller's rights for a route and the space that it names. Throws `NotPermitted` if there are none. */
+export function callerFor(caller: Caller, { scope, path }: Route, space: string | undefined): Caller {
+  const { token } = caller;
+  if (token === null) return caller;
+  if (space !== undefined) {
+    const grant = grantIn(token, space);
+    if (grant === null) throw spaceNotCovered(space);
+    return callerAs(grant);
+  }
+  if (token.prefixes.length > 0 || scope !== undefined || path === '/v1/rights') return caller;
+  throw new HearsayError('NotPermitted', 'The token covers only named spaces. Use the routes under /v1/spaces/.');
 }
 
 const refused = (why: string): HearsayError => new HearsayError('TokenRefused', `The token was rejected. ${why}`);
@@ -115,8 +138,9 @@ export function checkMode({ mode }: Caller, { needs }: Pick<Route, 'needs'>): vo
  * Throws `NotPermitted` if the route's key or prefix is outside the prefixes that the caller may read or, for a route
  * that writes, outside those that it may write. Routes that take neither are not restricted.
  */
-export function checkPrefix(caller: Caller, { path, needs, query: known }: Route, part: string, query: Query): void {
-  if (caller.token === null) return;
+export function checkPrefix(caller: Caller, route: Route, part: string, query: Query): void {
+  const { path, scope, needs, query: known } = route;
+  if (caller.token === null || scope === 'spaces') return;
   const isOfPrefix = known?.['prefix'] !== undefined;
   const key = path.endsWith('/{key}') ? part : isOfPrefix ? (query.text('prefix') ?? '') : undefined;
   if (key !== undefined) checkKey(caller, key, needs === 'write', isOfPrefix);

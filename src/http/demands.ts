@@ -18,7 +18,7 @@ import type { ApiPlaces, ApiSession, Level, Waiting } from './api-store.ts';
 import type { Json } from './json.ts';
 import type { Parameters, Query } from './request.ts';
 import type { Answer, Call, Caller } from './route.ts';
-import { integer, type Schema, TEXT } from './schema.ts';
+import { BOOLEAN, integer, type Schema, TEXT } from './schema.ts';
 
 /** The header value that starts a session. */
 const NEW_SESSION = 'new';
@@ -32,7 +32,7 @@ const LEVEL: Schema = {
   description: 'one of one, two, three, quorum, all, or a number of members',
 };
 
-const TIMEOUT = {
+export const TIMEOUT_PARAMETER = {
   timeoutMs: {
     schema: integer(1, TIMEOUT_MS_MAX),
     description: 'How long to wait for other members, in milliseconds. Default: 5,000.',
@@ -45,7 +45,12 @@ export const WRITE_PARAMETERS = {
     description:
       'Write quorum: how many members, including this one, must store the write durably before the response.',
   },
-  ...TIMEOUT,
+  sloppy: {
+    schema: BOOLEAN,
+    description:
+      'In a named space: members that are not holders count towards `w`, and this one stores the write if it reaches no holder.',
+  },
+  ...TIMEOUT_PARAMETER,
 } satisfies Parameters;
 
 export const READ_PARAMETERS = {
@@ -53,7 +58,7 @@ export const READ_PARAMETERS = {
     schema: LEVEL,
     description: 'Read quorum: before reading, pull what this many members have under the key, counting this one.',
   },
-  ...TIMEOUT,
+  ...TIMEOUT_PARAMETER,
 } satisfies Parameters;
 
 export const SESSION_HEADER = 'hearsay-session';
@@ -93,7 +98,10 @@ export const DEMAND_CODES = [
   'Timeout',
 ];
 
-type Asking = Pick<Call, 'store' | 'query' | 'headers' | 'signal' | 'caller' | 'requestId' | 'traceparent' | 'told'>;
+type Asking = Pick<
+  Call,
+  'store' | 'space' | 'query' | 'headers' | 'signal' | 'caller' | 'requestId' | 'traceparent' | 'told'
+>;
 
 /** The work to run once the preconditions are met. Its result becomes the response's `json`. */
 type Work = (places: ApiPlaces) => Told | Promise<Told>;
@@ -122,7 +130,9 @@ export async function writing(asking: Asking, write: Work): Promise<Answer> {
     const isPlain =
       w === undefined && operationId === undefined && !query.has('timeoutMs') && asking.traceparent === undefined;
     const options: Waiting = isPlain ? {} : waitingOf(asking);
-    return write(store.with({ w, operationId, ...options, scope: { ...options.scope, token: caller.token } }));
+    const scope = { ...options.scope, token: caller.token };
+    const isSloppy = asking.space !== undefined && query.flag('sloppy');
+    return write(store.with({ w, operationId, ...options, scope, ...(isSloppy && { sloppy: true }) }));
   });
 }
 

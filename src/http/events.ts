@@ -97,7 +97,8 @@ export async function pump(
       if (done === true) break;
       next = ask(source);
       await nextTurn();
-      const mayDoWithout = next.isSettled && withoutId < EVENTS_WITHOUT_ID_MAX && event.event !== POSITION;
+      const isIdKept = event.event === POSITION || event.isIdKept === true;
+      const mayDoWithout = next.isSettled && withoutId < EVENTS_WITHOUT_ID_MAX && !isIdKept;
       withoutId = mayDoWithout ? withoutId + 1 : 0;
       if (!(await write(event, withoutId === 0))) break;
     }

@@ -9,7 +9,7 @@ import type { AnswerShape, Route } from './route.ts';
 import { object, type Schema, table, TEXT } from './schema.ts';
 
 /** Increase it when the API gains a feature. The major version is the prefix of the routes. */
-const VERSION = '1.2';
+const VERSION = '1.3';
 
 /** Descriptions of the path parameters. */
 const PATH_PARAMETERS: Parameters = {
@@ -17,6 +17,10 @@ const PATH_PARAMETERS: Parameters = {
     schema: { ...TEXT, minLength: 1 },
     description:
       'A key, which may contain slashes. A leading ~ is dropped, so `~.` is the key `.` and `~` is the empty key.',
+  },
+  name: {
+    schema: { ...TEXT, minLength: 1 },
+    description: 'The name of a space, as one segment: write / as %2F and % as %25.',
   },
   node: { schema: TEXT, description: 'A node id: 32 hexadecimal digits.' },
   id: { schema: TEXT, description: 'A token id: 16 hexadecimal digits, or 24 for a user token.' },
@@ -101,8 +105,12 @@ export function documentOf(routes: readonly Route[]): object {
 function operationOf(route: Route, components: Components): Node {
   const { method, path, summary, needs, query = {}, headers = {}, body, answer, rawMedia = [] } = route;
   const raw = Object.fromEntries(rawMedia.map((media) => [media, { schema: {} }]));
-  const part = /\{(\w+)\}/.exec(path)?.[1];
-  const inPath = part === undefined ? {} : { [part]: PATH_PARAMETERS[part] ?? { schema: TEXT, description: part } };
+  const inPath = Object.fromEntries(
+    Array.from(path.matchAll(/\{(\w+)\}/g), ([, part = '']) => [
+      part,
+      PATH_PARAMETERS[part] ?? { schema: TEXT, description: part },
+    ]),
+  );
   const parameters = [
     ...parametersOf('path', inPath, components),
     ...parametersOf('query', query, components),

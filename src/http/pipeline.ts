@@ -1,9 +1,9 @@
 /**
- * The steps that every request goes through, from any of the three entry points in api.ts.
+ * The steps that every request goes through, from any of the entry points in api.ts.
  *
  *     find the route ─▶ authenticate (callers.ts) ─▶ check permissions and query ─▶ take a slot (slots.ts)
  *                                                                                      │
- *                                          handle ◀─ check headers and body ◀──────────┘
+ *     handle, here or on a holder (spaces/dispatch.ts) ◀─ check headers and body ◀─────┘
  *
  * `answer` runs these steps in order. It throws errors, and the entry point turns them into responses.
  *
@@ -12,12 +12,23 @@
 import type { IncomingMessage } from 'node:http';
 import { HearsayError } from '../../crdts/error.ts';
 import type { Span, Spans } from '../telemetry/spans.ts';
+import type { ApiSpaces } from './api-spaces.ts';
 import type { ApiStore } from './api-store.ts';
-import { type Admission, callerOf, checkMode, checkPrefix, hasEnded, OWNER } from './callers.ts';
+import { type Admission, callerFor, callerOf, checkMode, checkPrefix, hasEnded, OWNER } from './callers.ts';
 import { type Reply, replyOf } from './reply.ts';
-import { checkBody, checkHeaders, parseTarget, Query, STRANGERS_BODY_BYTES_MAX } from './request.ts';
+import {
+  checkBody,
+  checkHeaders,
+  decodeBody,
+  parseTarget,
+  Query,
+  type RawBody,
+  STRANGERS_BODY_BYTES_MAX,
+} from './request.ts';
 import type { Body, Caller, Context, Headers, Route } from './route.ts';
 import { findRoute } from './routes.ts';
+import { spacesOf } from './routes/spaces.ts';
+import { answerInSpace } from './spaces/dispatch.ts';
 import { type Kind, Slot, Slots } from './slots.ts';
 
 /** How long waits for other members may continue after the node starts closing. Most finish sooner. */
@@ -35,6 +46,8 @@ export interface Visit {
   readonly headers: Headers;
   /** Identifies the caller. Null for an in-process call, which has full permissions and no limits. */
   readonly request: IncomingMessage | null;
+  /** For a forwarded request, which has no `request`: the caller that the other member has authenticated. */
+  readonly forwardedFor?: Caller | undefined;
   /** The token, if it is not in the headers. */
   readonly bearer?: string | undefined;
   readonly requestId: string;
@@ -42,7 +55,7 @@ export interface Visit {
   traceparent: string | undefined;
   readonly beginMs: number;
   /** Reads the body. Called once, if the route takes one. `bytesMax` lowers the size limit. */
-  readonly body: (bytesMax?: number) => Body | Promise<Body>;
+  readonly body: (bytesMax?: number) => SentBody | Promise<SentBody>;
   /** Returns the signal that cancels waits. Only called after the request has a slot. */
   readonly signal: () => AbortSignal;
   /** Resolves when the earlier requests on this connection have finished. Undefined if there are none. */
@@ -56,8 +69,12 @@ export interface Visit {
   slot?: Slot;
 }
 
+/** An in-process caller passes parsed JSON. */
+type SentBody = RawBody | { readonly json: Body };
+
 export interface PipelineParts extends Pick<Context, 'leave' | 'metrics' | 'invitations' | 'userTokens'> {
   readonly store: ApiStore;
+  readonly spaces: () => ApiSpaces | undefined;
   readonly admission: Admission;
   readonly spans: Spans | null;
   readonly isRemoved?: (() => boolean) | undefined;
@@ -72,8 +89,8 @@ export class Pipeline {
 
   constructor(parts: PipelineParts) {
     this.#parts = parts;
-    const { leave, metrics, invitations, userTokens } = parts;
-    this.#context = { leave, metrics, invitations, userTokens, isClosing: () => this.#isClosing };
+    const { leave, metrics, invitations, userTokens, spaces } = parts;
+    this.#context = { leave, metrics, invitations, userTokens, spaces, isClosing: () => this.#isClosing };
   }
 
   get isClosing(): boolean {
@@ -82,33 +99,50 @@ export class Pipeline {
 
   async answer(visit: Visit): Promise<Reply> {
     const target = parseTarget(visit.url);
-    const { route, part } = findRoute(visit.method, target);
+    const { route, space, part } = findRoute(visit.method, target);
     visit.route = route;
-    const caller = this.#callerOf(visit, route);
+    const caller = callerFor(this.#callerOf(visit, route), route, space);
     checkMode(caller, route);
     const query = new Query(target.query, route.query);
     checkPrefix(caller, route, part, query);
-    if (visit.request !== null) this.#letIn(visit, route, caller);
+    const isForwarded = visit.forwardedFor !== undefined;
+    if (visit.request !== null || isForwarded) this.#letIn(visit, route, caller);
     if (visit.turn !== undefined) await this.#waitFor(visit.turn, visit);
     const { headers, signal, requestId, traceparent, told } = visit;
     checkHeaders(headers, route.headers);
-    const body =
-      route.body === undefined ? {} : await visit.body(route.needs === 'nobody' ? STRANGERS_BODY_BYTES_MAX : undefined);
+    const sent = route.body && (await visit.body(route.needs === 'nobody' ? STRANGERS_BODY_BYTES_MAX : undefined));
+    const body = sent === undefined ? {} : 'json' in sent ? sent.json : decodeBody(sent);
     if (route.body !== undefined) checkBody(body, route.body);
     const { store, isRemoved } = this.#parts;
     const mayWrite = route.method !== 'GET' && (route.needs === 'write' || route.needs === 'admin');
     if (mayWrite && isRemoved?.() === true) told['hearsay-warning'] = REMOVED_WARNING;
     const context = this.#context;
     const from = visit.request?.socket.remoteAddress ?? '';
-    const call = { store, part, query, headers, body, signal, caller, from, requestId, traceparent, told, context };
-    return replyOf(await route.handle(call), mediaOf(route));
+    const call = {
+      store,
+      space,
+      part,
+      query,
+      headers,
+      body,
+      signal,
+      caller,
+      from,
+      requestId,
+      traceparent,
+      told,
+      context,
+    };
+    if (route.scope !== 'space' || space === undefined) return replyOf(await route.handle(call), mediaOf(route));
+    const request = { spaces: spacesOf(call), space, route, call, isForwarded, url: visit.url };
+    return replyOf(await answerInSpace({ ...request, body: () => sent && rawOf(sent) }), mediaOf(route));
   }
 
   /** Public routes, such as health checks, need no authentication and still respond during shutdown. */
-  #callerOf({ request, bearer }: Visit, { needs }: Route): Caller {
+  #callerOf({ request, bearer, forwardedFor }: Visit, { needs }: Route): Caller {
     if (needs === 'nobody') return OWNER;
     if (this.#isClosing) throw closing();
-    return request === null ? OWNER : callerOf(request, this.#parts.admission, bearer);
+    return request === null ? (forwardedFor ?? OWNER) : callerOf(request, this.#parts.admission, bearer);
   }
 
   /** Throws `Overloaded`. */
@@ -169,6 +203,9 @@ export const closing = (): HearsayError =>
     'Closing',
     'The node is shutting down. Use another node. Completed writes are kept and will replicate.',
   );
+
+const rawOf = (sent: SentBody): RawBody =>
+  'json' in sent ? { media: 'application/json', isRaw: false, bytes: Buffer.from(JSON.stringify(sent.json)) } : sent;
 
 function mediaOf({ answer }: Route): string {
   if (answer.type === 'json') return 'application/json';

@@ -175,6 +175,36 @@ function plainTextOf(bytes: Uint8Array): string {
   }
 }
 
+/** A body as it was sent. A forwarded request carries it unchanged. */
+export interface RawBody {
+  readonly media: string;
+  /** Whether the query has `raw`. The pipeline refuses that parameter for routes that do not declare it. */
+  readonly isRaw: boolean;
+  readonly bytes: Uint8Array;
+}
+
+/**
+ * Returns the body's JSON object, or `{ value }` if the body is the value itself. Throws `InvalidJson`, `InvalidValue`
+ * (a number that a double cannot hold), `InvalidRequest` (not an object) or `BodyTooLarge`.
+ */
+export function decodeBody({ media, isRaw, bytes }: RawBody): Readonly<Record<string, unknown>> {
+  if (media === 'text/plain') return { value: plainTextOf(bytes) };
+  if (media === 'application/octet-stream') return { value: toJson(bytes) };
+  if (bytes.length > PLAIN_BYTES_MAX && mayHaveElements(bytes, ELEMENTS_MAX)) throw tooManyElements();
+  const text = textOf(bytes);
+  const json = parseBody(text);
+  if (isRaw) {
+    checkNumbers(text);
+    return { value: json };
+  }
+  if (typeof json !== 'object' || json === null || Array.isArray(json)) {
+    throw invalidRequest('The body must be a JSON object, such as {"value": 1}.');
+  }
+  // A counter amount cannot be a bigint or a string, so the usual advice would be wrong. The counter rejects it.
+  if (!Object.hasOwn(json, 'amount')) checkNumbers(text);
+  return json as Record<string, unknown>;
+}
+
 /** Reads request bodies under a shared memory limit. */
 export class BodyReader {
   #bytes = 0;
@@ -185,41 +215,18 @@ export class BodyReader {
   }
 
   /**
-   * Reads a body that is a JSON object. Throws `BodyNotJson` (wrong content type), `InvalidJson`, `InvalidValue` (a
-   * number that a double cannot hold), `InvalidRequest` (not an object), `BodyTooLarge`, or `Overloaded` (shared limit
-   * reached). `proceed` sends 100 Continue to a client that expects it.
-   *
-   * If the query has `raw`, the body is the value itself, and the result is `{ value }`. The pipeline has already refused
-   * that parameter for routes that do not declare it.
+   * Throws `BodyNotJson` (wrong content type), `BodyTooLarge`, or `Overloaded` (shared limit reached). `proceed` sends
+   * 100 Continue to a client that expects it.
    */
-  async read(
-    request: IncomingMessage,
-    proceed: () => void,
-    bytesMax = BODY_BYTES_MAX,
-  ): Promise<Readonly<Record<string, unknown>>> {
+  async read(request: IncomingMessage, proceed: () => void, bytesMax = BODY_BYTES_MAX): Promise<RawBody> {
     const type = request.headers['content-type'] ?? '';
     const media = MEDIA.exec(type)?.[1]?.toLowerCase();
     const isRaw = hasRawBody(request);
-    if (isRaw ? media === undefined : media !== 'application/json') {
+    if (media === undefined || (!isRaw && media !== 'application/json')) {
       const others = isRaw ? ', text/plain (UTF-8) or application/octet-stream' : '';
       throw new HearsayError('BodyNotJson', `Send the body with the header "content-type: application/json"${others}.`);
     }
-    const bytes = await this.#bytesOf(request, proceed, bytesMax);
-    if (media === 'text/plain') return { value: plainTextOf(bytes) };
-    if (media === 'application/octet-stream') return { value: toJson(bytes) };
-    if (bytes.length > PLAIN_BYTES_MAX && mayHaveElements(bytes, ELEMENTS_MAX)) throw tooManyElements();
-    const text = textOf(bytes);
-    const json = parseBody(text);
-    if (isRaw) {
-      checkNumbers(text);
-      return { value: json };
-    }
-    if (typeof json !== 'object' || json === null || Array.isArray(json)) {
-      throw invalidRequest('The body must be a JSON object, such as {"value": 1}.');
-    }
-    // A counter amount cannot be a bigint or a string, so the usual advice would be wrong. The counter rejects it.
-    if (!Object.hasOwn(json, 'amount')) checkNumbers(text);
-    return json as Record<string, unknown>;
+    return { media, isRaw, bytes: await this.#bytesOf(request, proceed, bytesMax) };
   }
 
   async #bytesOf(request: IncomingMessage, proceed: () => void, bytesMax: number): Promise<Uint8Array> {

@@ -6,6 +6,7 @@
 import type { Invitations } from '../auth/invitation.ts';
 import type { IssueOptions } from '../auth/issuer.ts';
 import type { Token, TokenClaims, TokenMode } from '../auth/token.ts';
+import type { ApiSpaces } from './api-spaces.ts';
 import type { ApiStore } from './api-store.ts';
 import type { Json } from './json.ts';
 import type { Parameters, Query } from './request.ts';
@@ -25,8 +26,13 @@ export type Needs = (typeof NEEDS)[number];
 
 export interface Route {
   readonly method: 'GET' | 'PUT' | 'POST' | 'DELETE';
-  /** The third segment may be a parameter in braces, such as `{key}`, which takes the rest of the path. openapi.ts lists the names. */
+  /** A segment in braces is a parameter. `{name}` is a space, and `{key}` takes the rest of the path. openapi.ts lists them all. */
   readonly path: string;
+  /**
+   * `space`: a data route that runs inside the space `{name}`. `spaces`: a route about spaces, to which a token's key
+   * prefixes do not apply. By default, a route belongs to the node or its default space.
+   */
+  readonly scope?: 'space' | 'spaces';
   /** One line for the OpenAPI document. */
   readonly summary: string;
   readonly needs: Needs;
@@ -40,9 +46,14 @@ export interface Route {
   readonly rawMedia?: readonly string[];
   /** The route's error codes, in addition to `COMMON_CODES` in openapi.ts. */
   readonly codes?: readonly string[];
+  /** Whether a write has the same effect without the earlier values. Only such a write may be stored as a hint. */
+  readonly isBlind?: (call: Call) => boolean;
   /** An error that it throws becomes a problem+json response. */
   readonly handle: (call: Call) => Answer | Promise<Answer>;
 }
+
+/** Whether a data route changes data. The other POST routes only inspect it. */
+export const isWrite = ({ needs, path }: Route): boolean => needs === 'write' || path.endsWith('/import');
 
 export type AnswerShape =
   | { readonly type: 'json'; readonly schema: Schema; readonly headers?: Parameters }
@@ -61,6 +72,10 @@ export interface Call {
   readonly store: ApiStore;
   /** The path parameter: a key or an id. */
   readonly part: string;
+  /** The path parameter `{name}`. */
+  readonly space: string | undefined;
+  /** True if `store` is a guest copy, which may lack everything that the space's holders have. */
+  readonly isHint?: boolean;
   readonly query: Query;
   readonly headers: Headers;
   /**
@@ -99,6 +114,8 @@ export interface Context {
   readonly invitations: Invitations | undefined;
   /** Undefined if the store is not a running node. */
   readonly userTokens: ApiUserTokens | undefined;
+  /** Returns undefined on a leaf. */
+  readonly spaces: () => ApiSpaces | undefined;
   /** Returns true if the node is closing and serves only public routes. */
   readonly isClosing: () => boolean;
 }
@@ -140,4 +157,6 @@ export interface ServerEvent {
   readonly state?: string | undefined;
   /** The position from which to resume after this event. It may be omitted if another event follows immediately. */
   readonly id?: string | undefined;
+  /** The id must be sent, because the source has already omitted those of other events. */
+  readonly isIdKept?: boolean | undefined;
 }

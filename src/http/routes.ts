@@ -6,7 +6,7 @@ import { json, type Route } from './route.ts';
 import { AGREED_ROUTES } from './routes/agreed.ts';
 import { AGREEMENT_ROUTES } from './routes/agreement.ts';
 import { GATEWAY_ROUTES } from './routes/agreement-gateway.ts';
-import { CARE_ROUTES } from './routes/maintenance.ts';
+import { BACKUP_ROUTES, CARE_ROUTES, NODE_BACKUP_ROUTES } from './routes/maintenance.ts';
 import { CLUSTER_ROUTES } from './routes/cluster.ts';
 import { INSPECT_ROUTES } from './routes/inspect.ts';
 import { INVITATION_ROUTES } from './routes/invitations.ts';
@@ -14,6 +14,7 @@ import { KEY_ROUTES } from './routes/keys.ts';
 import { LEAF_ROUTES } from './routes/leaves.ts';
 import { NODE_ROUTES } from './routes/node.ts';
 import { RIGHTS_ROUTE } from './routes/rights.ts';
+import { inSpace, SPACES_ROUTES } from './routes/spaces.ts';
 import { USAGE_ROUTES } from './routes/usage.ts';
 import { RESOLVE_ROUTE } from './routes/resolve.ts';
 import { USER_TOKEN_ROUTES } from './routes/user-tokens.ts';
@@ -26,9 +27,12 @@ const DOCUMENT_ROUTE: Route = {
   summary: 'Get this OpenAPI document',
   needs: 'nobody',
   answer: json({ type: 'object' }),
-  // Cached, because the route is public and the document is about 100 kB.
+  // Cached, because the route is public and the document is about 200 kB.
   handle: () => ({ shared: (document ??= Buffer.from(`${JSON.stringify(documentOf(ROUTES))}\n`)) }),
 };
+
+/** The routes that every named space has too. */
+const DATA_ROUTES = [...KEY_ROUTES, RESOLVE_ROUTE, ...INSPECT_ROUTES, ...CARE_ROUTES, ...BACKUP_ROUTES];
 
 export const ROUTES: readonly Route[] = [
   ...KEY_ROUTES,
@@ -45,6 +49,9 @@ export const ROUTES: readonly Route[] = [
   ...LEAF_ROUTES,
   ...NODE_ROUTES,
   ...CARE_ROUTES,
+  ...NODE_BACKUP_ROUTES,
+  ...SPACES_ROUTES,
+  ...DATA_ROUTES.map(inSpace),
   DOCUMENT_ROUTE,
 ];
 
@@ -54,6 +61,11 @@ interface Pattern {
 }
 
 const PATTERNS: readonly Pattern[] = ROUTES.map((route) => ({ segments: route.path.slice(1).split('/'), route }));
+
+/** The patterns by their second segment, which is never a parameter. */
+const PATTERNS_BY_SEGMENT = new Map(
+  PATTERNS.map(({ segments: [, second] }) => [second, PATTERNS.filter(({ segments }) => segments[1] === second)]),
+);
 
 /** Carries the path's methods for the `allow` header. */
 export class MethodNotAllowed extends HearsayError {
@@ -65,9 +77,19 @@ export class MethodNotAllowed extends HearsayError {
   }
 }
 
-/** Returns the route and its path parameter, `part`. Throws `RouteUnknown`, `MethodNotAllowed`. */
-export function findRoute(method: string, { segments }: Target): { route: Route; part: string } {
-  const here = PATTERNS.filter((pattern) => isMatch(pattern, segments)).map(({ route }) => route);
+export interface Found {
+  readonly route: Route;
+  /** The path parameter `{name}`. */
+  readonly space: string | undefined;
+  /** The other path parameter. */
+  readonly part: string;
+}
+
+/** Throws `RouteUnknown`, `MethodNotAllowed`. */
+export function findRoute(method: string, { segments }: Target): Found {
+  const here = (PATTERNS_BY_SEGMENT.get(segments[1]) ?? [])
+    .filter((pattern) => isMatch(pattern, segments))
+    .map(({ route }) => route);
   if (here.length === 0) throw unknown('See /v1/openapi.json for all routes, or try /v1/status.');
   // HEAD runs the GET route, and node:http omits the body. That would be useless for a stream.
   const isMet = (each: Route): boolean =>
@@ -75,7 +97,9 @@ export function findRoute(method: string, { segments }: Target): { route: Route;
     (method === 'HEAD' && each.method === 'GET' && (each.answer.type === 'json' || each.answer.type === 'text'));
   const route = here.find(isMet);
   if (route === undefined) throw new MethodNotAllowed(here.map((each) => each.method));
-  return { route, part: route.path.endsWith('/{key}') ? keyOf(segments.slice(2)) : (segments[2] ?? '') };
+  const space = route.scope === undefined ? undefined : segments[2];
+  const rest = segments.slice(space === undefined ? 2 : 4);
+  return { route, space, part: route.path.endsWith('/{key}') ? keyOf(rest) : (rest[0] ?? '') };
 }
 
 const unknown = (hint: string): HearsayError => new HearsayError('RouteUnknown', `No route matches this path. ${hint}`);
@@ -86,10 +110,11 @@ export const isOfApi = (segments: readonly string[]): boolean =>
 
 function isMatch({ segments: pattern }: Pattern, segments: readonly string[]): boolean {
   // A key takes the rest of the path, so no route can have a segment after its key.
-  if (pattern.at(-1) === '{key}' && segments.length > pattern.length)
-    return pattern.slice(0, -1).every((part, i) => part === segments[i]);
-  if (pattern.length !== segments.length) return false;
-  return pattern.every((part, i) => (part.startsWith('{') ? segments[i] !== '' : part === segments[i]));
+  const hasSlashes = segments.length > pattern.length && pattern.at(-1) === '{key}';
+  if (pattern.length !== segments.length && !hasSlashes) return false;
+  return pattern.every((part, i) =>
+    part.startsWith('{') ? segments[i] !== '' || (hasSlashes && part === '{key}') : part === segments[i],
+  );
 }
 
 /**

@@ -21,7 +21,7 @@ import { invalidRequest } from './request.ts';
 import type { ServerEvent } from './route.ts';
 import { endSocket } from './server.ts';
 
-const PATH = '/v1/watch';
+const PATH = /^\/v1\/(spaces\/[^/?]+\/)?watch(\?|$)/;
 export const SUBPROTOCOL = 'hearsay.watch.1';
 const BEARER = 'hearsay.bearer.';
 
@@ -65,7 +65,7 @@ export function watchSockets(api: Pick<Api, 'askFor'>): Upgrade {
   }
 
   return (request, socket, head) => {
-    if (request.url?.split('?', 1)[0] !== PATH) return false;
+    if (!PATH.test(request.url ?? '')) return false;
     socket.on('error', () => {});
     serve(request, socket, head).catch(() => void socket.destroy());
     return true;

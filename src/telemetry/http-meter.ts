@@ -2,7 +2,7 @@
 import { Counts, Histograms } from './histogram.ts';
 
 /** Above the number of method and route pairs. Each pair costs a histogram. */
-const ROUTES_MAX = 96;
+const ROUTES_MAX = 128;
 /** A route has at most about ten statuses, and few of them occur. */
 const ANSWERS_MAX = 512;
 

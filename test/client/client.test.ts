@@ -612,15 +612,29 @@ describe('the routes', () => {
     'POST /v1/queues/{key}': (c) => c.request('POST', '/v1/queues/a', { body: { op: 'claim' } }),
     'GET /v1/doctor': (c) => c.doctor(),
     'GET /v1/leaves': (c) => c.leaves({ search: 'a', after: '1', limit: 1 }),
+    'GET /v1/spaces': (c) => c.spaces.list({ prefix: 'a', after: 'a1', limit: 1 }),
+    'POST /v1/spaces': (c) => c.spaces.enable({ copies: 3, timeoutMs: 1_000 }),
+    'GET /v1/spaces/{name}': (c) => c.spaces.where('a/b'),
+    'DELETE /v1/spaces/{name}': (c) => c.spaces.delete('a/b', { timeoutMs: 1_000 }),
+    'GET /v1/space-changes': (c) => expect(c.spaces.watch({ prefix: 'a' }).next()).rejects.toThrow('ended the stream'),
+    'GET /v1/placement': (c) => c.spaces.placement(),
     'GET /v1/export': (c) => c.export('a'),
     'POST /v1/import': (c) => c.import([{ key: 'a', type: 'register', value: new Date(0) }]),
   };
 
+  const inSpace = ROUTES.filter(({ scope }) => scope === 'space').map(({ method, path }) => {
+    const call = calls[`${method} ${path.replace('/spaces/{name}', '')}`]!;
+    return [`${method} ${path}`, (c: Client) => call(c.space('a/b $& 100% é') as Client)] as const;
+  });
+  const allCalls = [...Object.entries(calls), ...inSpace];
+
   test('have each a call of the client', () => {
-    expect(Object.keys(calls).toSorted()).toEqual(ROUTES.map(({ method, path }) => `${method} ${path}`).toSorted());
+    expect(allCalls.map(([name]) => name).toSorted()).toEqual(
+      ROUTES.map(({ method, path }) => `${method} ${path}`).toSorted(),
+    );
   });
 
-  test.each(Object.entries(calls))('%s is asked as the node wants to be', async (name, call) => {
+  test.each(allCalls)('%s is asked as the node wants to be', async (name, call) => {
     const [method = '', path = ''] = name.split(' ');
     const asked: Parameters<Fetch>[] = [];
     const fetch: Fetch = async (...each) => {
@@ -631,7 +645,8 @@ describe('the routes', () => {
     const [url = '', init] = asked[0] ?? [];
     expect(init?.method).toBe(method);
     const target = parseTarget(new URL(url).pathname + new URL(url).search);
-    const { route } = findRoute(method, target);
+    const { route, space } = findRoute(method, target);
+    if (route.scope === 'space') expect(space).toBe('a/b $& 100% é');
     expect(route.path).toBe(path);
     // As the node checks them: names and schemas.
     expect(() => new Query(target.query, route.query)).not.toThrow();
@@ -937,8 +952,8 @@ describe('without Node', () => {
       ),
     ).toEqual([]);
     const bytes = gzipSync(outputFiles[0]?.contents ?? '', { level: 9 }).length;
-    console.log(`hearsay/client: ${bytes} bytes gzipped (at most 10500)`);
-    expect(bytes).toBeLessThanOrEqual(10_500);
+    console.log(`hearsay/client: ${bytes} bytes gzipped (at most 11300)`);
+    expect(bytes).toBeLessThanOrEqual(11_300);
   });
 
   test('it runs where there is nothing but what every platform has', async () => {

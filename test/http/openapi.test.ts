@@ -258,6 +258,8 @@ const CHECKED_ELSEWHERE = new Set<string>([
   ...ROUTES.filter(({ path }) => /^\/v1\/(agree|leases|queues)/.test(path)).map(
     (each) => `${each.method} ${each.path}`,
   ),
+  // test/http/spaces.test.ts
+  ...ROUTES.filter(({ path }) => /^\/v1\/(space|placement)/.test(path)).map((each) => `${each.method} ${each.path}`),
   ...STREAMS.map((stream) => stream.join(' ')),
 ]);
 

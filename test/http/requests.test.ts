@@ -45,7 +45,8 @@ beforeAll(async () => {
     since: ['start', clock],
   };
   components = { ...document.components, known };
-  contract = new Contract(document);
+  const paths = Object.entries(document.paths).filter(([path]) => !/^\/v1\/(space|placement)/.test(path));
+  contract = new Contract({ ...document, paths: Object.fromEntries(paths) });
   for (let i = 0; i < 20; i++) await store.register(`user:${i}`).set({ name: 'x'.repeat(i) });
   await store.set('a').add('milk');
   await store.counter('a').add(5);
@@ -100,7 +101,7 @@ function requestsOf(operation: Operation, known = components): fc.Arbitrary<Sent
   return fc.tuple(of('path'), of('query'), of('header'), bodies).map(([inPath, inQuery, inHeader, body]) => ({
     operation: nameOf(operation),
     method,
-    path: path.replace(/\{(\w+)\}/, (_, name: string) => encodePart(textOf(inPath[name]))),
+    path: path.replaceAll(/\{(\w+)\}/g, (_, name: string) => encodePart(textOf(inPath[name]))),
     query: Object.entries(inQuery).flatMap(([name, value]) =>
       (Array.isArray(value) && isList(operation, name) ? value : [value]).map((each) => [name, textOf(each)] as const),
     ),

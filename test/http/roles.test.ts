@@ -40,12 +40,14 @@ const code = async (path: string, sent: Sent): Promise<string | number> => {
 
 describe('each route', () => {
   /** A query that no route knows: asked by who may, the request ends there, and does nothing. */
-  const target = ({ path }: Route): string => `${path.replace(/\{\w+\}/, 'x')}?no-such-parameter=1`;
+  const target = ({ path }: Route): string => `${path.replaceAll(/\{\w+\}/g, 'x')}?no-such-parameter=1`;
   const routes = ROUTES.map((route) => [`${route.method} ${route.path}`, route] as const);
 
   test.each(routes)('%s is answered to those who may ask it, and to no others', async (_, route) => {
     const { method, needs } = route;
-    const isMade = (mode: TokenMode): boolean => NEEDS.indexOf(mode) >= NEEDS.indexOf(needs);
+    // Of the listed tokens, only admin tokens cover named spaces.
+    const least = route.path.includes('{name}') ? 'admin' : needs;
+    const isMade = (mode: TokenMode): boolean => NEEDS.indexOf(mode) >= NEEDS.indexOf(least);
     for (const mode of ['read', 'write', 'admin'] as const) {
       const expected = isMade(mode) ? 'InvalidRequest' : 'NotPermitted';
       for (const headers of [bearer(tokens[mode]), { ...bearer(tokens[mode]), ...ELSEWHERE }]) {
@@ -58,7 +60,9 @@ describe('each route', () => {
     expect(await code(target(route), { method })).toBe('InvalidRequest');
   });
 
-  const ofKeys = ROUTES.filter(({ path, query }) => path.endsWith('/{key}') || query?.['prefix'] !== undefined);
+  const ofKeys = ROUTES.filter(
+    ({ path, query, scope }) => scope === undefined && (path.endsWith('/{key}') || query?.['prefix'] !== undefined),
+  );
 
   test.each(ofKeys.map((route) => [`${route.method} ${route.path}`, route] as const))(
     '%s is for the keys under the prefixes of the token',

@@ -84,10 +84,18 @@ const READ_ANSWER: Schema = {
 };
 
 const WRITTEN = object(
-  { ...PLACE_FIELDS, 'type?': ASKED_TYPE, 'value?': VALUE, dots: list(TEXT), 'acknowledged?': list(ID) },
+  {
+    ...PLACE_FIELDS,
+    'type?': ASKED_TYPE,
+    'value?': VALUE,
+    dots: list(TEXT),
+    'acknowledged?': list(ID),
+    'isSloppy?': BOOLEAN,
+  },
   {
     title: 'Written',
-    description: '`value` is the sum of a counter. `acknowledged` is present if the request had `w`.',
+    description:
+      '`value` is the sum of a counter. `acknowledged` is present if the request had `w`, and `isSloppy` if it had `sloppy`.',
   },
 );
 
@@ -209,6 +217,7 @@ export const KEY_ROUTES: readonly Route[] = [
     rawMedia: RAW_MEDIA,
     body: PUT_BODY,
     codes: [...WRITE_CODES, ...VALUE_CODES],
+    isBlind: isBlindPut,
     handle: (call) => change(call, (place, type) => write(place, type, call)),
   },
   {
@@ -217,6 +226,7 @@ export const KEY_ROUTES: readonly Route[] = [
     summary: 'Add to a counter or set, remove from a set, or change a list',
     body: OPERATION_BODY,
     codes: [...WRITE_CODES, ...VALUE_CODES, 'InvalidAmount', 'ItemUnknown'],
+    isBlind: ({ query, body }) => body['op'] === 'add' && ['counter', 'set'].includes(query.text('type') ?? ''),
     handle: (call) => change(call, applyOperation),
   },
   {
@@ -403,8 +413,10 @@ function change(call: Call, act: Act): Promise<Answer> {
     return {
       ...named(address),
       ...(type && { type }),
-      ...(value !== undefined && { value }),
+      // A guest copy does not know the counter's sum.
+      ...(value !== undefined && call.isHint !== true && { value }),
       dots,
+      ...(call.query.flag('sloppy') && { isSloppy: call.isHint === true || receipt.isSloppy === true }),
       ...(call.query.has('w') && { acknowledged: isOwnEnough ? [call.store.status().node] : receipt.acknowledged }),
     };
   });
@@ -432,6 +444,13 @@ function write(place: Place<Writes>, asked: AskedType | undefined, { query, body
   if (query.has('ttlMs') && !query.flag('raw')) throw invalidRequest("Without 'raw', put 'ttlMs' in the body.");
   const given = query.has('ttlMs') ? { ...body, ttlMs: query.number('ttlMs') } : body;
   return { type, written: type === 'map' ? putMap(place, given, query.flag('merge')) : put(place, type, given) };
+}
+
+/** A flag can be set blindly only to the side that wins. Without `merge`, a map loses its other fields. */
+function isBlindPut({ query, body }: Call): boolean {
+  const type = query.text<AskedType>('type') ?? 'register';
+  if (type === 'flag' || type === 'flag-disable-wins') return body['value'] === (type === 'flag');
+  return type === 'register' || (type === 'map' && query.flag('merge'));
 }
 
 function applyOperation(place: Place<Writes>, type: AskedType | undefined, body: Body): Change {

@@ -5,9 +5,11 @@ import type { Value } from '../../../crdts/value.ts';
 import type { ApiItem } from '../api-store.ts';
 import { downloadsOf } from '../downloads.ts';
 import { fromJson, type Json, toJson } from '../json.ts';
+import { invalidRequest } from '../request.ts';
 import { type Answer, type Call, json, type Route, type ServerEvent } from '../route.ts';
 import { BOOLEAN, COUNT, list, NUMBER, object, oneOf, orNull, type Schema, table, TEXT } from '../schema.ts';
 import { TYPES, VALUE } from '../values.ts';
+import { spacesOf } from './spaces.ts';
 
 const ITEM_TYPES = TYPES.filter((type) => type !== 'map');
 
@@ -81,54 +83,6 @@ export const CARE_ROUTES: readonly Route[] = [
   },
   {
     method: 'GET',
-    path: '/v1/backup',
-    summary: 'Download a full backup, or the changes since an earlier backup',
-    needs: 'admin',
-    query: {
-      since: {
-        schema: SINCE,
-        description: 'Identifies an earlier backup. If the value is too long for a URL, use POST.',
-      },
-    },
-    answer: BACKUP,
-    codes: [...BACKUP_CODES, 'InvalidClock'],
-    handle: ({ store, query, signal }) => ({
-      bytes: held(store.backup({ since: query.text('since'), signal: signal() })),
-    }),
-  },
-  {
-    method: 'POST',
-    path: '/v1/backup',
-    summary: 'Download a backup, with `since` in the body',
-    needs: 'admin',
-    body: object({ 'since?': SINCE }),
-    answer: BACKUP,
-    codes: [...BACKUP_CODES, 'InvalidClock'],
-    handle: ({ store, body, signal }) => ({
-      bytes: held(store.backup({ since: body['since'] as string | undefined, signal: signal() })),
-    }),
-  },
-  {
-    method: 'POST',
-    path: '/v1/backup-tickets',
-    summary: 'Create a ticket with which a browser can download one full backup within a minute',
-    needs: 'admin',
-    body: object({}),
-    answer: json(object({ ticket: TEXT, expiresMs: NUMBER })),
-    handle: ({ store, caller }) => ({ json: downloadsOf(store).createTicket(caller) }),
-  },
-  {
-    method: 'GET',
-    path: '/v1/backup-download',
-    summary: 'Download a full backup as a file; this uses up the ticket',
-    needs: 'nobody',
-    query: { ticket: { schema: TEXT, description: 'A ticket from `POST /v1/backup-tickets`.' } },
-    answer: BACKUP,
-    codes: [...BACKUP_CODES, 'Closing', 'Overloaded', 'TokenRefused'],
-    handle: downloadBackup,
-  },
-  {
-    method: 'GET',
     path: '/v1/export',
     summary: 'Export the data under a key prefix as JSON Lines, one item per line',
     needs: 'admin',
@@ -162,6 +116,79 @@ export const CARE_ROUTES: readonly Route[] = [
     handle: importItems,
   },
 ];
+
+export const BACKUP_ROUTES: readonly Route[] = [
+  {
+    method: 'GET',
+    path: '/v1/backup',
+    summary: 'Download a full backup, or the changes since an earlier backup',
+    needs: 'admin',
+    query: {
+      since: {
+        schema: SINCE,
+        description: 'Identifies an earlier backup. If the value is too long for a URL, use POST.',
+      },
+    },
+    answer: BACKUP,
+    codes: [...BACKUP_CODES, 'InvalidClock'],
+    handle: ({ store, query, signal }) => ({
+      bytes: held(store.backup({ since: query.text('since'), signal: signal() })),
+    }),
+  },
+  {
+    method: 'POST',
+    path: '/v1/backup',
+    summary: 'Download a backup, with `since` in the body',
+    needs: 'admin',
+    body: object({ 'since?': SINCE }),
+    answer: BACKUP,
+    codes: [...BACKUP_CODES, 'InvalidClock'],
+    handle: ({ store, body, signal }) => ({
+      bytes: held(store.backup({ since: body['since'] as string | undefined, signal: signal() })),
+    }),
+  },
+];
+
+/** Adds the parameter `cluster` to a backup route. */
+const withCluster = (route: Route): Route => ({
+  ...route,
+  query: {
+    ...route.query,
+    cluster: { schema: BOOLEAN, description: "Include all spaces of the cluster, not only this node's copies." },
+  },
+  codes: [...(route.codes ?? []), 'QuorumNotReached', 'SpacesOff', 'StorageReadOnly'],
+  handle: (call) => (call.query.flag('cluster') ? clusterBackup(call) : route.handle(call)),
+});
+
+export const NODE_BACKUP_ROUTES: readonly Route[] = [
+  ...BACKUP_ROUTES.map(withCluster),
+  {
+    method: 'POST',
+    path: '/v1/backup-tickets',
+    summary: 'Create a ticket with which a browser can download one full backup within a minute',
+    needs: 'admin',
+    body: object({}),
+    answer: json(object({ ticket: TEXT, expiresMs: NUMBER })),
+    handle: ({ store, caller }) => ({ json: downloadsOf(store).createTicket(caller) }),
+  },
+  {
+    method: 'GET',
+    path: '/v1/backup-download',
+    summary: 'Download a full backup as a file; this uses up the ticket',
+    needs: 'nobody',
+    query: { ticket: { schema: TEXT, description: 'A ticket from `POST /v1/backup-tickets`.' } },
+    answer: BACKUP,
+    codes: [...BACKUP_CODES, 'Closing', 'Overloaded', 'TokenRefused'],
+    handle: downloadBackup,
+  },
+];
+
+function clusterBackup(call: Call): Answer {
+  if (call.query.has('since') || 'since' in call.body)
+    throw invalidRequest("A backup of the cluster is always full. Remove 'since' or 'cluster'.");
+  const spaces = spacesOf(call) as unknown as { backup(options: { signal: AbortSignal }): AsyncIterable<Uint8Array> };
+  return { bytes: held(spaces.backup({ signal: call.signal() })) };
+}
 
 function downloadBackup({ store, query, signal, context }: Call): Answer {
   const bytes = downloadsOf(store).start(query.text('ticket') ?? '', context.isClosing, () =>

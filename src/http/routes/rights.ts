@@ -9,6 +9,7 @@ const RIGHTS = object(
     mode: oneOf(...TOKEN_MODES),
     prefixes: orNull(list(TEXT)),
     writable: orNull(list(TEXT)),
+    'spaces?': list(object({ 'name?': TEXT, 'prefix?': TEXT, mode: oneOf('read', 'write') })),
     token: orNull(object({ id: TEXT, expiresMs: orNull(NUMBER) })),
   },
   { title: 'Rights', description: 'The key prefixes that the caller may read and write. Null means all keys.' },
@@ -17,8 +18,14 @@ const RIGHTS = object(
 function rightsOf({ mode, prefixes, token }: Caller): object {
   if (token === null) return { mode, prefixes, writable: null, token };
   const writable = writableOf(token);
-  const { id, expiresMs } = token;
-  return { mode, prefixes, writable: writable.includes('') ? null : writable, token: { id, expiresMs } };
+  const { id, expiresMs, spaces } = token;
+  return {
+    mode,
+    prefixes,
+    writable: writable.includes('') ? null : writable,
+    ...(spaces && { spaces }),
+    token: { id, expiresMs },
+  };
 }
 
 export const RIGHTS_ROUTE: Route = {

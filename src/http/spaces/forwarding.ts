@@ -1,0 +1,185 @@
+/**
+ * Forwards a request to a serving holder of its space (forwarded.ts answers it), and relays the response.
+ *
+ * Invariants: a request makes one hop, because a member never forwards a forwarded request. A write that may have run is
+ * sent to another holder only if it has an idempotency key.
+ */
+import { HearsayError } from '../../../crdts/error.ts';
+import type { ApiSpaces } from '../api-spaces.ts';
+import { OPERATION_HEADER } from '../demands.ts';
+import type { RawBody } from '../request.ts';
+import { type Answer, type Call, isWrite, type Route, type ServerEvent } from '../route.ts';
+import { type Message, Tunnel } from './tunnel.ts';
+import {
+  BYTES,
+  CANCELLED,
+  DONE,
+  FAILURE,
+  type Failure,
+  type ForwardedRequest,
+  type Head,
+  jsonOf,
+  NOT_RUN,
+  REQUEST,
+  writeJson,
+} from './wire.ts';
+
+/** The codes with which a member closes a tunnel without running its request. */
+const REFUSALS: ReadonlySet<string | undefined> = new Set([NOT_RUN, 'SpacesOff']);
+
+/** The memory limit for the bodies of all requests that this process is forwarding. */
+const BODIES_BYTES_MAX = 64 * 2 ** 20;
+let bodiesBytes = 0;
+
+export interface Forwarding {
+  readonly spaces: ApiSpaces;
+  readonly space: string;
+  readonly route: Route;
+  readonly call: Call;
+  readonly url: string;
+  readonly body: () => RawBody | undefined;
+}
+
+/**
+ * Tries `nodes` in order. Returns undefined if none answered, and the request has had no effect. Throws the holder's
+ * error, `OutcomeUnknown`, `Overloaded`, or the reason of the call's signal.
+ */
+export async function forward(forwarding: Forwarding, nodes: readonly string[]): Promise<Answer | undefined> {
+  if (nodes.length === 0) return undefined;
+  const body = forwarding.body();
+  const bytes = body?.bytes.length ?? 0;
+  if (bodiesBytes + bytes > BODIES_BYTES_MAX)
+    throw new HearsayError('Overloaded', 'Too many large request bodies are being forwarded. Try again later.');
+  bodiesBytes += bytes;
+  try {
+    return await tryEach(forwarding, nodes, body);
+  } finally {
+    bodiesBytes -= bytes;
+  }
+}
+
+async function tryEach(forwarding: Forwarding, nodes: readonly string[], body?: RawBody): Promise<Answer | undefined> {
+  const { spaces, space, route, call } = forwarding;
+  const isRepeatable = route.headers?.[OPERATION_HEADER] !== undefined && call.headers[OPERATION_HEADER] !== undefined;
+  const signal = call.signal();
+  let mayHaveRun = false;
+  for (const node of nodes) {
+    signal.throwIfAborted();
+    const channel = spaces.tunnel(node, 'http', new Uint8Array());
+    if (channel === undefined) continue;
+    const exchange = new Exchange(new Tunnel(channel), forwarding, signal);
+    const answer = await exchange.start(body);
+    if (answer !== undefined) return answer;
+    mayHaveRun ||= isWrite(route) && exchange.mayHaveRun;
+    if (mayHaveRun && !isRepeatable) break;
+  }
+  signal.throwIfAborted();
+  if (!mayHaveRun) return undefined;
+  const text = `The connection to a holder of the space ${JSON.stringify(space)} ended before it answered. The write may have been applied.`;
+  throw new HearsayError('OutcomeUnknown', `${text} Read the key, or retry with the same idempotency key.`, { space });
+}
+
+/** One attempt at one holder. */
+class Exchange {
+  /** Set when `start` returns no answer. */
+  mayHaveRun = false;
+  readonly #tunnel: Tunnel;
+  readonly #forwarding: Forwarding;
+  readonly #signal: AbortSignal;
+
+  constructor(tunnel: Tunnel, forwarding: Forwarding, signal: AbortSignal) {
+    this.#tunnel = tunnel;
+    this.#forwarding = forwarding;
+    this.#signal = signal;
+    signal.addEventListener('abort', this.#end);
+  }
+
+  readonly #end = (): void => {
+    this.#signal.removeEventListener('abort', this.#end);
+    this.#tunnel.close(CANCELLED);
+  };
+
+  /** Returns undefined if the channel closed before the response began, or before a whole one was complete. */
+  async start(body: RawBody | undefined): Promise<Answer | undefined> {
+    let answer: Answer | undefined;
+    try {
+      const isSent = await this.#send(body);
+      answer = await this.#receive();
+      this.mayHaveRun = isSent && !REFUSALS.has(this.#tunnel.closedAs);
+      return answer;
+    } finally {
+      if (answer === undefined || 'raw' in answer) this.#end();
+    }
+  }
+
+  async #send(body: RawBody | undefined): Promise<boolean> {
+    const { route, call, url } = this.#forwarding;
+    const request: ForwardedRequest = {
+      method: route.method,
+      url,
+      headers: Object.fromEntries(Object.keys(route.headers ?? {}).map((name) => [name, call.headers[name]])),
+      token: call.caller.token,
+      requestId: call.requestId,
+      traceparent: call.traceparent,
+      body: body && { media: body.media, isRaw: body.isRaw },
+    };
+    if (!(await writeJson(this.#tunnel, REQUEST, request))) return false;
+    return body === undefined || this.#tunnel.write(BYTES, body.bytes);
+  }
+
+  async #receive(): Promise<Answer | undefined> {
+    const first = await this.#next();
+    if (first === undefined) return undefined;
+    const { kind, headers } = jsonOf<Head>(first);
+    if (kind === 'bytes') return { bytes: this.#stream(({ bytes }) => bytes, false), headers };
+    if (kind === 'events') return { events: this.#stream(eventOf, true) };
+    // `Overloaded` would suggest that a write has not run.
+    const whole = await this.#tunnel.read().catch((error: unknown) => {
+      if (!isWrite(this.#forwarding.route)) throw error;
+    });
+    return whole === undefined ? undefined : { raw: whole.bytes, headers };
+  }
+
+  /** Throws the holder's error. */
+  async #next(): Promise<Message | undefined> {
+    const message = await this.#tunnel.read();
+    if (message?.type !== FAILURE) return message;
+    const { problem, headers } = jsonOf<Failure>(message);
+    Object.assign(this.#forwarding.call.told, headers);
+    throw new HearsayError(problem.code, problem.detail, problem.facts);
+  }
+
+  /** As with a local response, an abort ends events quietly, but must not make bytes look complete. */
+  #stream<Item>(itemOf: (message: Message) => Item, endsQuietly: boolean): AsyncIterableIterator<Item> {
+    const end = async (): Promise<IteratorResult<Item>> => {
+      this.#end();
+      return { done: true, value: undefined };
+    };
+    const next = async (): Promise<IteratorResult<Item>> => {
+      try {
+        const message = await this.#next();
+        if (message !== undefined) return { done: false, value: itemOf(message) };
+        if (!endsQuietly) this.#signal.throwIfAborted();
+        if (this.#signal.aborted || this.#tunnel.closedAs === DONE) return await end();
+        throw spaceUnavailable(this.#forwarding.space, 'Retry the request.');
+      } catch (error) {
+        this.#end();
+        throw error;
+      }
+    };
+    const stream = { next, return: end, [Symbol.asyncIterator]: () => stream };
+    return stream;
+  }
+}
+
+function eventOf(message: Message): ServerEvent {
+  const { event, data, id } = jsonOf<ServerEvent>(message);
+  return { event, data, id, isIdKept: id !== undefined };
+}
+
+export const spaceUnavailable = (space: string, advice: string): HearsayError =>
+  new HearsayError(
+    'SpaceUnavailable',
+    `This node cannot reach a member that serves the space ${JSON.stringify(space)}. ${advice}`,
+    { space },
+  );
