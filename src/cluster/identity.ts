@@ -337,13 +337,15 @@ export class Identity {
    */
   goOn({ node, actor }: WriterId, write: (edit: ReturnType<typeof setRegister>) => void, wallMs: number): void {
     const isOwn = node === this.#node;
-    if (!isOwn) {
-      this.#node = node;
-      this.#save();
-    }
+    if (!isOwn) this.rename(node);
     this.#engine.goOn(actor);
     const runs = isOwn ? this.#nodes.get(node)?.runs : undefined;
     this.#write(write, runs ?? [{ actor, sinceMs: Math.floor(wallMs), ended: 0 }]);
+  }
+
+  protected rename(node: string): void {
+    this.#node = node;
+    this.#save();
   }
 
   /** Rewrites the node record within the current run. */

@@ -49,9 +49,9 @@ export class Quorum {
     this.#requests = new Waiters((request) => this.#replica.cancel(request));
   }
 
-  /** The local copy counts if this node is a member. */
-  get ownCopies(): number {
-    return this.#replica.memberIds().has(this.#replica.node) ? 1 : 0;
+  /** A write that requires no more copies than this needs only the local commit. */
+  ownCopies(level: Level = 'one'): number {
+    return this.#replica.holders.ownCopies(level);
   }
 
   /**
@@ -62,9 +62,9 @@ export class Quorum {
     return requiredCount(level, this.memberCount, option);
   }
 
-  /** Null while the members are unknown. */
+  /** N, the most copies that a level can ask for. Null while the members are unknown. */
   get memberCount(): number | null {
-    return this.#replica.isCounted ? this.#replica.memberIds().size : null;
+    return this.#replica.holders.copies();
   }
 
   // ---------------------------------------------------------------- writes and reads

@@ -52,6 +52,9 @@ export interface PathRange {
   readonly end: Path;
 }
 
+/** How many copies a read or write requires, including this node's own: a named level or a number. */
+export type Level = 'one' | 'two' | 'three' | 'quorum' | 'all' | number;
+
 export interface Outcome {
   readonly request: RequestId;
   readonly isReached: boolean;
@@ -60,6 +63,8 @@ export interface Outcome {
   /** The ids of the members that answered, and of the other members that count towards the quorum. */
   readonly acknowledged: readonly string[];
   readonly missing: readonly string[];
+  /** Present if a write in a space reached its quorum only because guest copies were counted. */
+  readonly isSloppy?: true;
 }
 
 /** Identifies a prefix removal within one store. */

@@ -15,9 +15,9 @@
  * Source: Gifford, *Weighted voting for replicated data* (1979). With R + W > N, every read overlaps every write.
  */
 import { HearsayError } from '../../crdts/error.ts';
+import type { Level } from '../protocol/terms.ts';
 
-/** How many copies a read or write requires, including this node's own: a named level or a number. */
-export type Level = 'one' | 'two' | 'three' | 'quorum' | 'all' | number;
+export type { Level };
 
 /** More than half, so that any two quorums share a member. */
 export const majorityOf = (members: number): number => Math.floor(members / 2) + 1;

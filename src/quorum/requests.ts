@@ -18,6 +18,8 @@
  * are down, but not nodes that left or were removed (membership.ts). So if the copies of a read (R) and of a write (W)
  * add up to more than the number of members (N), the read includes a member that acknowledged the write.
  *
+ * sync/holders.ts decides which answers are enough. In a space, the requests start again when its holders change.
+ *
  * If the deadline passes, the outcome lists which members responded and which did not. A write is not rolled back, and
  * it replicates like any other.
  *
@@ -34,8 +36,9 @@ import { HearsayError } from '../../crdts/error.ts';
 import { keyRange } from '../../crdts/path.ts';
 import { bytesOf } from '../sync/answers.ts';
 import { admit, type Breaker, CLOSED, failed } from './breaker.ts';
-import { countOf, type Level } from './levels.ts';
+import type { Level } from './levels.ts';
 import type { Core } from '../sync/core.ts';
+import type { Quorum, RequestKind } from '../sync/holders.ts';
 import type { Link } from '../sync/link.ts';
 import type { PeerClock } from '../sync/peer-clock.ts';
 
@@ -57,8 +60,9 @@ const ALL_KEYS: PathRange = { start: keyRange('').start, end: keyRange('').end }
 interface Pending {
   readonly id: RequestId;
   readonly level: Level;
+  readonly kind: RequestKind;
   /** Null until the members are known. */
-  required: number | null;
+  quorum: Quorum | null;
   readonly deadlineMs: number;
   readonly acknowledged: Set<string>;
   /** Members that count and have not acknowledged. */
@@ -92,8 +96,6 @@ export interface RequestParts {
   readonly core: Core;
   /** Returns the last known durable clock of a member, whether or not it is connected. */
   readonly clockOf: (node: string) => PeerClock | undefined;
-  /** Whether the set of members is known. */
-  readonly isCounted: () => boolean;
   /** Whether a member is likely to respond. Other members are asked last. */
   readonly isTrusted: (node: string) => boolean;
   readonly effect: (effect: Effect) => void;
@@ -128,10 +130,21 @@ export class Requests {
    * Waits until `copies` members have these dots durably. `deadlineMs` is a monotonic time, or Infinity for none.
    * Throws `Overloaded`.
    */
-  write(dots: readonly Dot[] | Clock, copies: Level, deadlineMs: number, durable: number): RequestId {
-    const pending: PendingWrite = { ...this.#begin(copies, deadlineMs), dots, batch: this.#core.batch() };
+  write(
+    dots: readonly Dot[] | Clock,
+    copies: Level,
+    deadlineMs: number,
+    durable: number,
+    isSloppy: boolean,
+  ): RequestId {
+    const pending: PendingWrite = {
+      ...this.#begin(copies, isSloppy ? 'sloppy' : 'write', deadlineMs),
+      dots,
+      batch: this.#core.batch(),
+    };
     this.#writes.set(pending.id, pending);
     this.#beginWrite(pending, durable);
+    if (this.#writes.has(pending.id)) this.#core.space?.demand(isSloppy);
     return pending.id;
   }
 
@@ -152,11 +165,12 @@ export class Requests {
     clock: Clock | null = null,
   ): RequestId {
     const hedgeMs = now.monoMs + this.#hedgeDelayMs;
-    const begun = this.#begin(copies, deadlineMs);
+    const begun = this.#begin(copies, clock === null ? 'read' : 'session', deadlineMs);
     const pending: PendingRead = { ...begun, range, asked: new Map(), hedgeMs, clock, batch: null };
     this.#reads.set(pending.id, pending);
     this.#nextMs = Math.min(this.#nextMs, hedgeMs);
     this.#beginRead(pending, now, durable);
+    if (this.#reads.has(pending.id) && pending.batch === null) this.#core.space?.demand();
     return pending.id;
   }
 
@@ -173,13 +187,15 @@ export class Requests {
    */
   clock(clock: Clock, isWhole: boolean, deadlineMs: number, now: Now, durable: number): RequestId {
     // ⚑ one-of-all: a partial token omits the dots that all members had.
-    if (!isWhole && !this.#core.isOneOfAll()) return this.read(ALL_KEYS, 'one', deadlineMs, now, durable, clock);
-    // The read tells a member that this leaf is waiting for its clock to advance.
-    if (this.#core.role === 'leaf' && !this.#core.engine.clock.contains(clock) && !this.#core.isOneOfAll())
+    if (!isWhole && !this.#core.holders.isOneOfAll())
       return this.read(ALL_KEYS, 'one', deadlineMs, now, durable, clock);
-    const pending: PendingClock = { ...this.#begin('one', deadlineMs), clock, batch: null };
+    // The read tells a member that this leaf is waiting for its clock to advance.
+    if (this.#core.role === 'leaf' && !this.#core.engine.clock.contains(clock) && !this.#core.holders.isOneOfAll())
+      return this.read(ALL_KEYS, 'one', deadlineMs, now, durable, clock);
+    const pending: PendingClock = { ...this.#begin('one', 'session', deadlineMs), clock, batch: null };
     this.#clocks.set(pending.id, pending);
     this.#settleClock(pending, durable);
+    if (pending.batch === null) this.#core.space?.demand();
     return pending.id;
   }
 
@@ -190,35 +206,43 @@ export class Requests {
     this.#clocks.delete(request);
   }
 
-  #begin(level: Level, deadlineMs: number): Pending {
+  /** Forgets all answers. The requests start again with the next `advance`, among the holders of that time. */
+  reset(): void {
+    this.#isCounted = false;
+    for (const pending of [...this.#writes.values(), ...this.#reads.values()]) {
+      pending.quorum = null;
+      pending.acknowledged.clear();
+      pending.missing.clear();
+    }
+    for (const pending of this.#reads.values()) {
+      pending.asked.clear();
+      pending.batch = null;
+    }
+    // A read that had its answers has no hedging timer.
+    this.#nextMs = 0;
+  }
+
+  #begin(level: Level, kind: RequestKind, deadlineMs: number): Pending {
     if (this.size >= REQUESTS_MAX) {
       const text = `${REQUESTS_MAX} requests are waiting for other members. Await some before making more.`;
       throw new HearsayError('Overloaded', text, { requests: this.size, limit: REQUESTS_MAX });
     }
     this.#nextMs = Math.min(this.#nextMs, deadlineMs);
-    return { id: ++this.#last, level, required: null, deadlineMs, acknowledged: new Set(), missing: new Set() };
+    return { id: ++this.#last, level, kind, quorum: null, deadlineMs, acknowledged: new Set(), missing: new Set() };
   }
 
-  /**
-   * Sets the members that count for the request, if they are known. A member that needs only one copy does not have to
-   * know the others.
-   */
+  /** Sets the members that count for the request, if they are known. */
   #enroll(pending: Pending): void {
-    const { identity, role } = this.#core;
-    const isOwnEnough = role === 'member' && !isElsewhere(pending) && countOf(pending.level, 2) === 1;
-    if (!(isOwnEnough || this.#parts.isCounted())) {
-      this.#isCounted = false;
-      return;
-    }
-    for (const node of identity.members()) pending.missing.add(node);
-    pending.required = countOf(pending.level, pending.missing.size) ?? Number.POSITIVE_INFINITY;
+    pending.quorum = this.#core.holders.quorumOf(pending.level, pending.kind);
+    if (pending.quorum === null) this.#isCounted = false;
+    else for (const node of pending.quorum.nodes) pending.missing.add(node);
   }
 
   /** Starts the requests that were waiting for the members to be known. */
   #countAll(now: Now, durable: number): void {
     this.#isCounted = true;
-    for (const pending of this.#writes.values()) if (pending.required === null) this.#beginWrite(pending, durable);
-    for (const pending of this.#reads.values()) if (pending.required === null) this.#beginRead(pending, now, durable);
+    for (const pending of this.#writes.values()) if (pending.quorum === null) this.#beginWrite(pending, durable);
+    for (const pending of this.#reads.values()) if (pending.quorum === null) this.#beginRead(pending, now, durable);
   }
 
   get #hedgeDelayMs(): number {
@@ -230,7 +254,8 @@ export class Requests {
   /** Called after each message from a member, whose known clock may have grown. Cheap if no write is pending. */
   heard(node: string): void {
     for (const pending of this.#writes.values()) {
-      if (pending.missing.has(node) && this.#acknowledge(pending, node)) this.#settleWrite(pending);
+      const isCounted = pending.missing.has(node) || pending.quorum?.isSloppy !== undefined;
+      if (isCounted && this.#acknowledge(pending, node)) this.#settleWrite(pending);
     }
   }
 
@@ -255,7 +280,7 @@ export class Requests {
 
   #acknowledgeOwnRead(pending: PendingRead): void {
     const { node } = this.#core.identity;
-    const isEnough = !isElsewhere(pending) && (pending.required === 1 || !this.#core.isBehind());
+    const isEnough = pending.kind === 'read' && (pending.quorum?.required === 1 || !this.#core.holders.isBehind());
     if (isEnough && pending.missing.delete(node)) pending.acknowledged.add(node);
   }
 
@@ -295,7 +320,7 @@ export class Requests {
   /** Called when the local clock has grown or become durable, or when more is known about the members. */
   advance(durable: number, now: Now): void {
     if (this.size === 0) return;
-    if (!this.#isCounted && this.#parts.isCounted()) this.#countAll(now, durable);
+    if (!this.#isCounted && this.#core.holders.copies() !== null) this.#countAll(now, durable);
     // Scan only once per commit, because there may be thousands of pending writes.
     if (durable > this.#durable) {
       for (const pending of this.#writes.values()) {
@@ -315,9 +340,9 @@ export class Requests {
 
   /** Asks more members until there is one outstanding request per missing reply. */
   #fillUp(pending: PendingRead, now: Now): void {
-    if (pending.batch !== null || pending.required === null) return;
+    if (pending.batch !== null || pending.quorum === null) return;
     const open = [...pending.asked.keys()].filter((node) => !pending.acknowledged.has(node)).length;
-    this.#askMore(pending, pending.required - pending.acknowledged.size - open, now);
+    this.#askMore(pending, pending.quorum.lacking(pending.acknowledged) - open, now);
   }
 
   #askMore(pending: PendingRead, count: number, now: Now): void {
@@ -392,13 +417,14 @@ export class Requests {
     this.#tell(pending, true);
   }
 
-  #tell({ id, required, acknowledged, missing }: Pending, isReached: boolean): void {
+  #tell({ id, quorum, acknowledged, missing }: Pending, isReached: boolean): void {
     const outcome: Outcome = {
       request: id,
       isReached,
-      required,
+      required: quorum?.required ?? null,
       acknowledged: [...acknowledged],
       missing: [...missing],
+      ...(isReached && quorum?.isSloppy?.(acknowledged) === true && { isSloppy: true }),
     };
     this.#parts.effect({ type: 'outcome', outcome });
   }
@@ -425,7 +451,7 @@ export class Requests {
       if (pending.batch !== null) continue;
       if (now.monoMs >= pending.hedgeMs) {
         pending.hedgeMs = now.monoMs + this.#hedgeDelayMs;
-        if (pending.required !== null) this.#askMore(pending, 1, now);
+        if (pending.quorum !== null) this.#askMore(pending, 1, now);
       }
       this.#nextMs = Math.min(this.#nextMs, pending.hedgeMs);
     }
@@ -436,12 +462,10 @@ export class Requests {
   }
 }
 
-/** Whether only remote copies count. That is the case for a read made on behalf of a session. */
-const isElsewhere = (pending: Pending): boolean => (pending as Partial<PendingRead>).clock instanceof Clock;
-
 /** Returns undefined while the request is undecided, and false if too few members exist for it to succeed. */
-function isReachedBy({ required, acknowledged, missing }: Pending): boolean | undefined {
-  if (required === null) return undefined;
-  if (acknowledged.size >= required) return true;
-  return acknowledged.size + missing.size < required ? false : undefined;
+function isReachedBy({ quorum, acknowledged, missing }: Pending): boolean | undefined {
+  if (quorum === null) return undefined;
+  const lacking = quorum.lacking(acknowledged);
+  if (lacking <= 0) return true;
+  return missing.size < lacking ? false : undefined;
 }

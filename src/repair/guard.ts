@@ -200,14 +200,22 @@ export class Guard {
     const isScrubDue = isTime && !this.#putOffScrub();
     if (isScrubDue) this.#pass ??= this.#newPass(null);
     const pass = this.#pass;
-    if (pass !== null && (isScrubDue || pass.buckets !== null)) {
-      // ⚑ damage-first: a pass reads what nothing else has read for a long time, so it meets a corrupt page first.
-      if (this.#file.withPageChecks === undefined) this.#readSome(pass);
-      else this.#file.withPageChecks(() => this.#readSome(pass));
-    }
+    if (pass !== null && (isScrubDue || pass.buckets !== null)) this.#step(pass);
     if (this.#core.role === 'leaf') return;
     const copying = this.#copying[0];
     if (copying !== undefined && this.#senderOf(copying.link).hasRoom) this.#copySome(copying);
+  }
+
+  /** Reads the next page of a scrub that has no timer. Returns true when the pass has ended. */
+  scrub(): boolean {
+    this.#step((this.#pass ??= this.#newPass(null)));
+    return this.#pass === null;
+  }
+
+  /** ⚑ damage-first: a pass reads what nothing else has read for a long time, so it meets a corrupt page first. */
+  #step(pass: Pass): void {
+    if (this.#file.withPageChecks === undefined) this.#readSome(pass);
+    else this.#file.withPageChecks(() => this.#readSome(pass));
   }
 
   /** Returns true if the scrub should skip this turn to avoid slowing down writes. */
@@ -267,6 +275,7 @@ export class Guard {
   corrupt(path: Path): void {
     if (this.#corrupt.has(path) || this.#corrupt.size >= CORRUPT_MAX) return;
     this.#corrupt.add(path);
+    this.#core.space?.demand();
     this.#core.count('guard: record damaged');
     this.#core.log('error', 'corrupt record; it will be fetched from the next connected peer', {
       path,

@@ -26,22 +26,32 @@ export class BaseMaker {
   /** Markers alone must not cause further markers, or many members would never come to rest. */
   #hasChanged = true;
   #nextMs = Number.NEGATIVE_INFINITY;
+  /** The last event of this replica's actor at the previous call. */
+  #lastOwn: number;
 
   /** `write` takes an actor if necessary. */
   constructor(core: Core, write: (edit: Edit) => Dot[], intervals = BASE_INTERVALS) {
     this.#intervals = intervals;
     this.#core = core;
     this.#write = write;
+    this.#lastOwn = this.#own;
+  }
+
+  get #own(): number {
+    const { actor, clock } = this.#core.engine;
+    return actor === null ? 0 : clock.max(actor);
   }
 
   changed(path: Path): void {
     if (path !== MARKERS) this.#hasChanged = true;
   }
 
-  /** Creates a base if one is due. */
-  advance(now: Now): void {
+  /** Creates a base if one is due. Syncing a space writes no event, so there it needs a local write or `isAsked`. */
+  advance(now: Now, isAsked = false): void {
+    if (this.#core.space !== undefined && !isAsked && this.#own === this.#lastOwn) return;
     try {
       this.#advance(now);
+      this.#lastOwn = this.#own;
     } catch (error) {
       // The engine has reported the corrupt record, and a later call succeeds once it is repaired.
       if (!isCorruptionError(error)) throw error;

@@ -126,10 +126,10 @@ export class Contents {
     const { pace, random } = this.#core;
     if (monoMs < link.checkMs) return;
     link.checkMs = monoMs + jittered(pace.checkMs, 0.2, random) * (link.restUntilMs === null ? 1 : RESTING_CHECKS);
-    if (link.unadvertised.isEmpty && sender.isIdle && link.isQueueEmpty) this.#sayCheck(link, receiver.hasRound);
+    if (link.unadvertised.isEmpty && sender.isIdle && link.isQueueEmpty) this.sayCheck(link, receiver.hasRound);
   }
 
-  #sayCheck(link: Link, hasRound: boolean): void {
+  sayCheck(link: Link, hasRound: boolean): void {
     const { engine, role } = this.#core;
     const isWhole = role === 'member' && link.info?.role === 'member';
     const isComparable = isWhole && this.#isComparable && !hasRound && !this.guard.isBusy;

@@ -48,6 +48,8 @@ import type { Clock } from '../../crdts/clock.ts';
 import type { DataFile } from '../repair/guard.ts';
 import type { Expected } from './meeting.ts';
 import type { MemberParts } from './member-parts.ts';
+import type { SpaceOptions } from './space-hooks.ts';
+import type { Holders } from '../sync/holders.ts';
 import type { ClockTrouble } from './wall-clock.ts';
 
 export interface ReplicaOptions extends IdentityOptions {
@@ -76,6 +78,8 @@ export interface ReplicaOptions extends IdentityOptions {
   readonly baseIntervals?: number | undefined;
   /** Validated failure detector settings: the heartbeat interval and the suspect and down thresholds. Default: LAN. */
   readonly detector?: DetectorOptions | undefined;
+  /** Makes the replica one copy of a named space (src/spaces/space-replica.ts). */
+  readonly space?: SpaceOptions | undefined;
 }
 
 /** One row of the membership table. */
@@ -142,6 +146,10 @@ export interface ReplicaMeasures {
 export interface ReplicaCore {
   /** Converts between this replica's clock and feed positions. */
   readonly bases: FeedPositions;
+  /** The members that count for quorums. */
+  readonly holders: Holders;
+  /** Undefined in the default space. */
+  readonly spaceName: string | undefined;
   readonly node: string;
   /** 32 hexadecimal digits. Null until this node belongs to a cluster. */
   readonly cluster: string | null;
@@ -213,11 +221,12 @@ export interface ReplicaCore {
   measures(): ReplicaMeasures;
   /**
    * Waits until `copies` members have these dots durably. `dots` may be a clock of this replica. This node counts if it
-   * is a member. If the membership is not known yet, the request waits for it.
+   * is a member. If the membership is not known yet, the request waits for it. With `isSloppy`, guest copies of a space
+   * count too.
    *
    * The effect `outcome` follows by `deadlineMs` (monotonic; Infinity for no deadline). Throws `Overloaded`.
    */
-  awaitCopies(dots: readonly Dot[] | Clock, copies: Level, deadlineMs: number, now: Now): RequestId;
+  awaitCopies(dots: readonly Dot[] | Clock, copies: Level, deadlineMs: number, now: Now, isSloppy?: boolean): RequestId;
   /** Waits until this replica has what `copies` members hold in a range of paths. Otherwise like `awaitCopies`. */
   read(range: PathRange, copies: Level, deadlineMs: number, now: Now): RequestId;
   /**
@@ -243,7 +252,7 @@ export interface ReplicaCore {
   cancel(request: RequestId): void;
   /** Sends a local user's presence update to all replicas that hold the key. They emit the effect `presence`. */
   share(word: PresenceWord, now: Now): void;
-  /** All nodes that were ever members, including this one. */
+  /** All nodes that were ever members, including this one. In a space: its holders. */
   members(): readonly MemberEntry[];
   /** Ids of the known members that count towards N. */
   memberIds(): ReadonlySet<string>;

@@ -29,6 +29,8 @@ export class ExpiryTurns {
    * Records that expired before `dueMs` are due for removal here. `isAgreed` is false if the wall clock is not trusted.
    */
   take({ monoMs, wallMs }: Now): { readonly dueMs: number; readonly isAgreed: boolean } {
+    // A guest copy of a space leaves the removal to the holders.
+    if (this.#core.space?.isGuest()) return { dueMs: -1, isAgreed: true };
     const aheadMs = wallMs - monoMs;
     let agreeing = 0;
     let all = 0;
@@ -39,7 +41,7 @@ export class ExpiryTurns {
     }
     const isAgreed = 2 * agreeing >= all;
     if (isAgreed && all > 0) this.#agreedMs = aheadMs;
-    const isSure = this.#core.identity.members().size <= 1 || Math.abs(this.#agreedMs - aheadMs) <= SKEW_MAX_MS;
+    const isSure = this.#core.holders.listed().size <= 1 || Math.abs(this.#agreedMs - aheadMs) <= SKEW_MAX_MS;
     const graceMs = isSure ? this.#core.pace.expiryGraceMs * (1 + this.#rank()) : LONE_GRACE_MS;
     return { dueMs: wallMs - graceMs, isAgreed };
   }

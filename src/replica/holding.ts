@@ -206,12 +206,14 @@ export class Holding {
    * unnecessary.
    */
   isMute(link: Link, { monoMs }: Now): boolean {
-    if (this.withholding.isMute(link)) return true;
+    if (link.isMuted || this.withholding.isMute(link)) return true;
     return this.#core.engine.isWidened && !this.#hasCaughtUp(link) && monoMs < this.muteUntilMs(link);
   }
 
   muteUntilMs(link: Link): number {
-    return this.withholding.isMute(link) ? Number.POSITIVE_INFINITY : link.openedMs + this.#core.pace.silenceMs;
+    return link.isMuted || this.withholding.isMute(link)
+      ? Number.POSITIVE_INFINITY
+      : link.openedMs + this.#core.pace.silenceMs;
   }
 
   // ---------------------------------------------------------------- eviction

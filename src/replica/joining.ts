@@ -327,7 +327,7 @@ export class ClusterState {
     const entry = this.#identity.nodes().get(node)?.entry;
     if (entry?.status === 'removed') return REMOVAL;
     // A leaf proves only its token, so it could claim a member's id.
-    return role === 'leaf' && entry?.role === 'member' ? TAKEN_ID : null;
+    return role === 'leaf' && (entry?.role === 'member' || this.#core.space?.isMember(node)) ? TAKEN_ID : null;
   }
 
   /** Rewrites this node's entry if the table has it wrong. Called once per sweep. */

@@ -70,7 +70,8 @@ export class Leaves {
   }
 
   #isRevoked({ rights }: Link): boolean {
-    return rights?.isRevoked(this.#parts.core.engine) === true;
+    const { engine, space } = this.#parts.core;
+    return !!rights?.grant && (space?.isRevoked(rights.grant) ?? rights.isRevoked(engine));
   }
 
   /** A system record has changed. */

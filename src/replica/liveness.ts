@@ -72,7 +72,7 @@ export class Liveness {
 
   #newDetector(): FailureDetector | null {
     const { memberParts, options } = this.#parts;
-    return memberParts === null ? null : new memberParts.FailureDetector(this.#self, options);
+    return memberParts === null || this.#core.space ? null : new memberParts.FailureDetector(this.#self, options);
   }
 
   // ---------------------------------------------------------------- inputs
@@ -86,12 +86,12 @@ export class Liveness {
   advance(now: Now): void {
     if (!this.#isTableChanged) return;
     this.#isTableChanged = false;
-    const { identity, role } = this.#core;
+    const { holders, identity, role } = this.#core;
     if (identity.node !== this.#self) {
       this.#self = identity.node;
       this.#detector = this.#newDetector();
     }
-    const members = identity.members();
+    const members = holders.listed();
     for (const node of this.#acquaintances.keys()) if (!members.has(node) || node === this.#self) this.#forget(node);
     const isWatchingAll = members.size <= FULL_MESH_MAX;
     for (const node of members) {
@@ -191,7 +191,9 @@ export class Liveness {
 
   /** Whether the member is neither suspect nor down. Requests go to such members first. */
   isTrusted(node: string, now: Now): boolean {
-    return (this.#detector?.statusOf(node, now.monoMs)?.state ?? 'alive') === 'alive';
+    return (
+      this.#core.space?.isTrusted(node) ?? (this.#detector?.statusOf(node, now.monoMs)?.state ?? 'alive') === 'alive'
+    );
   }
 
   /** Whether the link may be dead: its peer is silent, or reports this node as silent. */
@@ -233,7 +235,8 @@ export class Liveness {
 
   sync(links: readonly LinkStatus[], now: Now): SyncState {
     const ready = links.filter(({ role, state }) => role === 'member' && (state === 'equal' || state === 'syncing'));
-    if (ready.length === 0) return this.#acquaintances.size === 0 ? 'in sync' : 'cut off';
+    if (ready.length === 0)
+      return this.#core.space?.unlinkedState() ?? (this.#acquaintances.size === 0 ? 'in sync' : 'cut off');
     if (ready.some(({ state }) => state !== 'equal')) return 'catching up';
     const linked = new Set(ready.map(({ node }) => node));
     for (const [node, { isAbsent }] of this.#acquaintances) {

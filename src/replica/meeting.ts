@@ -45,7 +45,13 @@ const UNRELATED = [
 ] as const;
 
 /** Routine close codes, which are logged at debug level. */
-const QUIET: ReadonlySet<string> = new Set(['Closing', 'Duplicate', 'PrefixesChanged', 'SketchTooShort']);
+const QUIET: ReadonlySet<string> = new Set([
+  'Closing',
+  'Duplicate',
+  'HoldersChanged',
+  'PrefixesChanged',
+  'SketchTooShort',
+]);
 
 type Refusal = readonly [code: string, reason: string];
 
@@ -251,7 +257,9 @@ export class Meeting {
   }
 
   #renew(): void {
-    const { engine, identity, links, role } = this.#core;
+    const { engine, identity, links, role, space } = this.#core;
+    // A member's id belongs to the default space.
+    if (space && role === 'member') return;
     this.#core.log('warn', 'a copy of this store is running elsewhere; switching to a new node id', {
       before: identity.node,
     });

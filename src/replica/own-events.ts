@@ -27,12 +27,14 @@ export class OwnEvents {
   readonly #parts: OwnEventsParts;
   readonly #core: Core;
   /** The number of the last event written here under this run's actor. */
-  #last = 0;
+  #last: number;
   #wentBack = false;
 
   constructor(parts: OwnEventsParts) {
     this.#parts = parts;
     this.#core = parts.core;
+    const { actor, clock } = parts.core.engine;
+    this.#last = actor === null ? 0 : clock.max(actor);
   }
 
   /** Whether a peer had events of this node that were lost here. */

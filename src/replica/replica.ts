@@ -36,6 +36,7 @@ import type { Core } from '../sync/core.ts';
 import { ReplicationBacklog } from '../sync/replication-backlog.ts';
 import { Forwarding } from '../sync/forwarding.ts';
 import { Tombstones } from '../sync/tombstones.ts';
+import type { Holders } from '../sync/holders.ts';
 import { readClock } from '../sync/leaf-clocks.ts';
 import { type Backlog, decodeClock, encodeClock, Link } from '../sync/link.ts';
 import { Parts } from '../sync/parts.ts';
@@ -48,6 +49,7 @@ import type { Level } from '../quorum/levels.ts';
 import { Requests } from '../quorum/requests.ts';
 import { Journal } from '../inspect/journal.ts';
 import type { Subject } from '../inspect/subject.ts';
+import { allMembers } from './all-members.ts';
 import type { BaseMaker } from './base-maker.ts';
 import { Batches, WatchedStore } from './batches.ts';
 import { Comparing } from './comparing.ts';
@@ -73,6 +75,7 @@ import { Roster, TABLE_REQUEST } from './roster.ts';
 import type { Rules } from './rules/rules.ts';
 import type { WriterIds } from './writer-ids.ts';
 import { holdersOf, seenHere, sessionClock } from './seen.ts';
+import type { SpaceHooks } from './space-hooks.ts';
 import { Status } from './status.ts';
 import { Liveness } from './liveness.ts';
 import type { Vouching } from './vouching.ts';
@@ -91,10 +94,14 @@ const PACE: Pace = {
 export class Replica implements ReplicaCore {
   readonly bases: ClockBases;
   readonly engine: Engine;
+  readonly holders: Holders;
   readonly identity: Identity;
   readonly removals: Removals;
   /** Undefined on a leaf. */
   readonly rules: Rules | undefined;
+  /** Both are undefined in the default space. */
+  readonly space: SpaceHooks | undefined;
+  readonly spaceName: string | undefined;
   /** Null in a web page. */
   readonly wallClock: WallClock | null;
   readonly #core: Core;
@@ -153,7 +160,20 @@ export class Replica implements ReplicaCore {
       corrupt: (path) => this.#contents.guard.corrupt(path),
     });
     this.bases = new ClockBases(this.engine);
-    this.identity = new Identity(this.engine, { ...options, granted: prefixesOf(options.grant) });
+    const identityOptions = { ...options, granted: prefixesOf(options.grant) };
+    this.identity =
+      options.space?.identityOf(this.engine, identityOptions) ?? new Identity(this.engine, identityOptions);
+    const space = options.space?.rulesOf(this.engine, this.identity, this.#links);
+    this.spaceName = space?.name;
+    this.holders =
+      space ??
+      allMembers({
+        identity: this.identity,
+        role: options.role,
+        isKnown: () => this.#roster.isKnown,
+        isBehind: () => this.#cluster.isBehind,
+        isOneOfAll: () => this.#cluster.isOneOfAll,
+      });
     this.#journal = new Journal(store, this.engine.shard, options.journal ?? null, options.now.wallMs);
     const { memberParts, isEphemeral = false } = options;
     const secondHop = options.role === 'leaf' ? null : memberParts && new memberParts.SecondHop(this.identity);
@@ -161,6 +181,8 @@ export class Replica implements ReplicaCore {
       bases: this.bases,
       engine: this.engine,
       identity: this.identity,
+      holders: this.holders,
+      space,
       forwarding: new Forwarding(this.identity, secondHop),
       role: options.role,
       pace: { ...PACE, ...options.pace },
@@ -172,8 +194,6 @@ export class Replica implements ReplicaCore {
       batch: () => this.#batches.last,
       clockOf: (node) => this.#tombstones.clockOf(node),
       isSilent: () => this.#cluster.isSilent,
-      isBehind: () => this.#cluster.isBehind,
-      isOneOfAll: () => this.#cluster.isOneOfAll,
       isHeldHere: (path) => this.#reach.holds(path),
       inPathOrder: (prefixes) =>
         memberParts === null || options.role === 'leaf' ? null : new memberParts.PathOrder(this.engine, prefixes),
@@ -247,7 +267,8 @@ export class Replica implements ReplicaCore {
         touched: () => (this.#batches.isDirty = true),
         file: options.store,
       },
-      options.now.monoMs,
+      // One scrub serves all spaces of a member.
+      space && options.role === 'member' ? Number.POSITIVE_INFINITY : options.now.monoMs,
     );
     this.#roster = new Roster(this.#core);
     this.#cluster = new ClusterState({
@@ -296,7 +317,6 @@ export class Replica implements ReplicaCore {
     this.#requests = new Requests({
       core: this.#core,
       clockOf: (node) => this.#tombstones.clockOf(node),
-      isCounted: () => this.#roster.isKnown,
       isTrusted: (node) => this.#liveness.isTrusted(node, this.#now),
       effect,
     });
@@ -332,6 +352,19 @@ export class Replica implements ReplicaCore {
       isDeletedHere: (path) => this.removals.notes.isAbout(path),
       write: (edits) => this.write(edits, this.#now),
     });
+    this.space = options.space?.hooksOf({
+      core: this.#core,
+      contents: this.#contents,
+      leaves: this.#leaves,
+      links: this.#links,
+      removals: this.removals,
+      requests: this.#requests,
+      tombstones: this.#tombstones,
+      hangUp,
+      touched: () => (this.#batches.isDirty = true),
+      tableChanged: () => this.#onTableChanged(),
+      run: (now, work) => this.#run(now, work),
+    });
     if (options.role === 'leaf') this.#regrant(options.grant, options.interests);
     if (options.role === 'member' && memberParts !== null)
       this.#baseMaker = new memberParts.BaseMaker(
@@ -361,6 +394,17 @@ export class Replica implements ReplicaCore {
   #enter(now: Now): void {
     this.#now = now;
     this.wallClock?.note(now);
+  }
+
+  /** Runs `work` as one event. It may meet a corrupt record. */
+  #run(now: Now, work: () => void): void {
+    this.#enter(now);
+    try {
+      work();
+    } catch (error) {
+      this.#survive(error);
+    }
+    this.#advance(now);
   }
 
   // ---------------------------------------------------------------- writing
@@ -456,6 +500,7 @@ export class Replica implements ReplicaCore {
     this.#cluster.advance();
     this.#leaves.advance();
     this.#liveness.advance(now);
+    this.space?.advance(now);
     const isSilent = this.#cluster.isSilent;
     this.#linkTimers.isAdvanceDue = only !== undefined;
     if (only !== undefined) this.#advanceLink(only, isSilent, now);
@@ -501,6 +546,7 @@ export class Replica implements ReplicaCore {
     if (before.entries === after.entries) return;
     this.#contents.changed(path, before, after);
     this.#baseMaker?.changed(path);
+    this.space?.changed(after);
     this.rules?.changed(path, before, after);
     const isSystem = path[0] === SYSTEM;
     // Eviction is not a change. Neither is a peer's removal of a record that is waiting for eviction.
@@ -511,13 +557,15 @@ export class Replica implements ReplicaCore {
       if (this.#links.source !== null) this.#ownEvents.received(path, before, after);
       this.identity.changed(path, before, after);
       this.#leaves.changed(path);
-      if (this.#links.parking?.isOfLeaf(path, before, after) !== true) {
-        this.#cluster.tableChanged();
-        this.#liveness.tableChanged();
-      }
+      if (this.#links.parking?.isOfLeaf(path, before, after) !== true) this.#onTableChanged();
     }
     this.#links.changed(path, before, after);
     this.#batches.changed(path, before, after);
+  }
+
+  #onTableChanged(): void {
+    this.#cluster.tableChanged();
+    this.#liveness.tableChanged();
   }
 
   #onLearned(actor: Actor, from: number, to: number): void {
@@ -784,11 +832,13 @@ export class Replica implements ReplicaCore {
     else this.#leaves.met(link, this.#links.to(link.info?.node ?? ''), this.#now.monoMs);
     link.mayRest = hello.rests === true && hello.role !== this.#core.role;
     this.#writerIds?.met(link);
+    this.space?.met(link);
     this.#comparing.begin(link, hello);
-    if (this.#core.role === 'member' && !this.identity.isKnown) this.#writing.ensureActor();
+    if (this.#core.role === 'member' && !this.space && !this.identity.isKnown) this.#writing.ensureActor();
   }
 
   #onCompared(link: Link): void {
+    this.space?.compared(link);
     this.#links.get(link.id)?.receiver.gate?.compared();
     if (link.info?.role === 'member') this.#tombstones.chooseClock(link.info.node);
     if (link.peer.ahead.isEmpty) this.#caughtUp(link);
@@ -872,13 +922,14 @@ export class Replica implements ReplicaCore {
     const late = this.#parts.late(now.monoMs);
     if (late !== null) this.#meeting.hangUp(late, 'TooSlow', 'A multi-part message blocked other peers.');
     this.#cluster.sweep();
-    this.#core.forwarding.reportLinks(this.#links.members, this.#liveness.suspects);
+    this.#core.forwarding.reportLinks(this.#links.members, this.holders.listed(), this.#liveness.suspects);
     this.wallClock?.sweep(now);
     this.#expiry.sweep(now);
     this.#rescue.sweep();
     this.rules?.sweep(now);
     this.#baseMaker?.advance(now);
     this.engine.prune();
+    this.space?.swept(now);
   }
 
   nextTickMs(): number {
@@ -886,7 +937,7 @@ export class Replica implements ReplicaCore {
     const { aheadCount } = this.#batches;
     if (this.removals.isDue(aheadCount) || this.#holding.isDue(aheadCount)) return this.#now.monoMs;
     return Math.min(
-      this.#sweepMs,
+      this.space?.nextMs(this.#sweepMs, this.#now) ?? this.#sweepMs,
       this.#contents.guard.nextMs(this.#now),
       this.#requests.nextMs(),
       this.#liveness.nextMs(),
@@ -901,9 +952,9 @@ export class Replica implements ReplicaCore {
 
   // ---------------------------------------------------------------- quorums
 
-  awaitCopies(dots: readonly Dot[] | Clock, copies: Level, deadlineMs: number, now: Now): RequestId {
+  awaitCopies(dots: readonly Dot[] | Clock, copies: Level, deadlineMs: number, now: Now, isSloppy = false): RequestId {
     this.#enter(now);
-    return this.#requests.write(dots, copies, deadlineMs, this.#batches.durable);
+    return this.#requests.write(dots, copies, deadlineMs, this.#batches.durable, isSloppy);
   }
 
   read(range: PathRange, copies: Level, deadlineMs: number, now: Now): RequestId {
@@ -927,7 +978,7 @@ export class Replica implements ReplicaCore {
   }
 
   get isOneOfAll(): boolean {
-    return this.#cluster.isOneOfAll;
+    return this.holders.isOneOfAll();
   }
 
   /** Whether clocks have been compared with a connected member. */
@@ -940,12 +991,12 @@ export class Replica implements ReplicaCore {
   }
 
   seenHere(): Clock {
-    return seenHere(this.#core, this.#tombstones, this.#roster);
+    return seenHere(this.#core, this.#tombstones);
   }
 
   nameClock(now: Now): void {
     this.#enter(now);
-    this.#baseMaker?.advance(now);
+    this.#baseMaker?.advance(now, true);
   }
 
   sessionClock(): Clock {
@@ -965,11 +1016,11 @@ export class Replica implements ReplicaCore {
   }
 
   get isCounted(): boolean {
-    return this.#roster.isKnown;
+    return this.holders.copies() !== null;
   }
 
   memberIds(): ReadonlySet<string> {
-    return this.identity.members();
+    return this.holders.listed();
   }
 
   holdersOf(dots: readonly Dot[]): string[] {

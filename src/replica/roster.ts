@@ -66,6 +66,8 @@ export class Roster {
   /** Fetches the table from a peer once clocks have been compared. */
   ready(link: Link, nowMs: number): void {
     const core = this.#core;
+    // A space has a holder list instead.
+    if (core.space) return;
     if (this.#hasBeenTold || core.role === 'leaf' || link.info?.role !== 'member' || this.#questions.has(link)) return;
     this.#questions.set(link, { left: TABLE.length, refused: link.refused });
     for (const prefix of TABLE) {

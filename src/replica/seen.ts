@@ -9,7 +9,6 @@ import type { Dot } from '../../crdts/dot.ts';
 import { notEverywhere } from '../quorum/session.ts';
 import type { Core } from '../sync/core.ts';
 import type { Tombstones } from '../sync/tombstones.ts';
-import type { Roster } from './roster.ts';
 
 /**
  * ⚑ in-vain: returns the part of the causal context that some member has or may have, and that a round will deliver.
@@ -33,12 +32,12 @@ export function sessionClock(core: Core, tombstones: Tombstones): Clock {
 }
 
 /** For a partial token: returns everything seen here, minus what every member is known to have. */
-export function seenHere(core: Core, tombstones: Tombstones, roster: Roster): Clock {
+export function seenHere(core: Core, tombstones: Tombstones): Clock {
   const { engine, identity } = core;
   const seen = engine.clock.clone();
   seen.addAll(causalContextToCome(core, tombstones));
   // ⚑ known-members: while the membership is unknown, nothing can be assumed to be on every member.
-  if (!roster.isKnown) return seen;
+  if (core.holders.copies() === null) return seen;
   const others = tombstones.others().map((other) => other.clock);
   const named = notEverywhere(seen, engine.clock, others);
   // ⚑ token-maker: the node that continues the session must know of this node. Two nodes that founded a cluster
@@ -52,7 +51,7 @@ export function seenHere(core: Core, tombstones: Tombstones, roster: Roster): Cl
 export function holdersOf(core: Core, dots: readonly Dot[]): string[] {
   const { engine, identity } = core;
   const holders: string[] = [];
-  for (const node of identity.members()) {
+  for (const node of core.holders.listed()) {
     const clock = node === identity.node ? engine.clock : core.clockOf(node);
     if (clock !== undefined && dots.every(({ actor, n }) => clock.has(actor, n))) holders.push(node);
   }

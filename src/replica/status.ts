@@ -75,9 +75,10 @@ export class Status {
     };
   }
 
-  /** All nodes that were ever members, including this one. */
+  /** All nodes that were ever members, including this one. In a space: its holders. */
   members(): MemberEntry[] {
-    const { identity, role } = this.#core;
+    const { identity, role, space } = this.#core;
+    if (space) return space.members();
     const entries = identity
       .nodes()
       .members()
@@ -146,7 +147,7 @@ export class Status {
       engine,
       seen: (path, entries) => removalNotes.seen(path, entries),
       identity,
-      members: [...identity.members()].sort(),
+      members: [...this.#core.holders.listed()].sort(),
       journal,
       hash,
       nowMs: now.wallMs,
@@ -160,7 +161,7 @@ export class Status {
   }
 }
 
-function unreachableFrom({ memberLinks, forwarding }: Core, node: string): string[] | undefined {
+function unreachableFrom({ memberLinks, forwarding, holders }: Core, node: string): string[] | undefined {
   const link = [...memberLinks].findLast(({ isReady, info }) => isReady && info?.node === node);
-  return link && forwarding.secondHop?.unreachableFrom(link);
+  return link && forwarding.secondHop?.unreachableFrom(link, holders.listed());
 }

@@ -57,6 +57,7 @@ export class Vouching {
     const { node } = link.info;
     const record = this.#recordOf(node);
     if (record.intersect(decodeClock(dots)).isEmpty) return false;
+    this.#core.space?.demand();
     // The leaf has heard of a node that is unknown here. It may be a member that the leaf has written to.
     const unseen = link.peer.ahead.minus(engine.clock);
     if ([...unseen.actors()].some((actor) => identity.nodeOf(actor) === null)) return true;
@@ -79,9 +80,9 @@ export class Vouching {
 
   /** One link to each other member. Null if one is not connected or lacks the record. */
   #linksHaving(record: Clock): Link[] | null {
-    const { identity, memberLinks } = this.#core;
+    const { holders, identity, memberLinks } = this.#core;
     const links: Link[] = [];
-    for (const node of identity.members()) {
+    for (const node of holders.listed()) {
       if (node === identity.node) continue;
       const link = [...memberLinks].findLast((each) => each.isReady && each.info?.node === node);
       if (!link?.peer.hasAll(record)) return null;

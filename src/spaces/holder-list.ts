@@ -117,7 +117,7 @@ export class Quorums {
   }
 }
 
-function countIn(holders: ReadonlySet<string>, nodes: ReadonlySet<string>): number {
+export function countIn(holders: ReadonlySet<string>, nodes: ReadonlySet<string>): number {
   let count = 0;
   for (const node of nodes) if (holders.has(node)) count++;
   return count;

@@ -177,7 +177,7 @@ export class StoreHost implements Host<Write> {
       () => span?.end(),
       (error: unknown) => span?.end(error),
     );
-    if (copies <= this.#node.quorum.ownCopies) {
+    if (copies <= this.#node.quorum.ownCopies(w)) {
       write.noted = () => this.#node.flush();
       return write;
     }
@@ -235,7 +235,7 @@ export class StoreHost implements Host<Write> {
       operationId === undefined
         ? this.#node.write(edits, write, follower)
         : this.#writeOnce(operationId, edits, { timeoutMs, signal }, write, follower);
-    if (copies <= this.#node.quorum.ownCopies || done.dots.length === 0) return done;
+    if (copies <= this.#node.quorum.ownCopies(w) || done.dots.length === 0) return done;
     const wait = follower?.span.child('hearsay.quorum', { attributes: { 'hearsay.copies': copies } });
     const replication = this.#node.quorum.replicate(done.dots, { copies: w, timeoutMs, signal, scope });
     if (wait !== undefined) follower?.alsoFor(wait, replication);

@@ -84,7 +84,7 @@ export class Answers {
    * Sends as much as the window allows. Returns true if it yielded to other work and should be called again at once.
    */
   advance(nowMs: number): boolean {
-    if (this.#core.isBehind()) return false;
+    if (this.#core.holders.isBehind()) return false;
     let rowsLeft = ROWS_A_STEP;
     for (let answer = this.#answers[0]; answer !== undefined; answer = this.#answers[0]) {
       if (!this.#outbox.hasRoom) return false;

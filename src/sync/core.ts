@@ -10,6 +10,7 @@ import type { Path } from '../../crdts/path.ts';
 import type { DetectorOptions } from '../cluster/detector.ts';
 import type { Identity } from '../cluster/identity.ts';
 import type { Forwarding } from './forwarding.ts';
+import type { Holders, SpaceRules } from './holders.ts';
 import type { Link } from './link.ts';
 import type { PathOrder } from './path-order.ts';
 import type { ClockBases } from './clock-bases.ts';
@@ -27,6 +28,9 @@ export interface Core {
   readonly bases: ClockBases;
   readonly engine: Engine;
   readonly identity: Identity;
+  readonly holders: Holders;
+  /** Undefined in the default space. */
+  readonly space: SpaceRules | undefined;
   readonly forwarding: Forwarding;
   readonly role: Role;
   readonly pace: Pace;
@@ -44,13 +48,6 @@ export interface Core {
   clockOf(node: string): PeerClock | undefined;
   /** Whether this node was away and must catch up before it sends anything. */
   isSilent(): boolean;
-  /**
-   * Whether this replica may lack acknowledged writes: it is new, had left, or may have been restored from an older
-   * copy.
-   */
-  isBehind(): boolean;
-  /** Whether this replica has everything that is reported to be on all members. */
-  isOneOfAll(): boolean;
   /** Returns false if this is a leaf and the path is outside its prefixes. */
   isHeldHere(path: string): boolean;
   /** Reads the records under a leaf's prefixes in path order. Returns null if this node is a leaf. */

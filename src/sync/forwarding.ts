@@ -79,11 +79,11 @@ export class Forwarding {
    * link assumes "all members", so a full mesh sends nothing. `suspects` count as unreachable, because a link stays
    * open for many seconds after the network fails.
    */
-  reportLinks(links: Iterable<Link>, suspects: readonly string[]): void {
+  reportLinks(links: Iterable<Link>, holders: Iterable<string>, suspects: readonly string[]): void {
     const identity = this.#identity;
-    const withMembers = [...links].filter((link) => link.isReady && link.info?.role === 'member');
+    const withMembers = [...links].filter((link) => link.isReady && link.info?.role === 'member' && !link.isChannel);
     const reached = withMembers.map((link) => link.info?.node as string).filter((node) => !suspects.includes(node));
-    const isAll = [...identity.members()].every((node) => node === identity.node || reached.includes(node));
+    const isAll = [...holders].every((node) => node === identity.node || reached.includes(node));
     const members = isAll ? [] : reached;
     const report = members.join('');
     for (const link of withMembers) {

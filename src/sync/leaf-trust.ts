@@ -184,11 +184,11 @@ export class LeafTrust implements Trust {
   #canMoreCome(target: Clock): boolean {
     const { peer } = this.#link;
     if (peer.ahead.minus(this.#rights.ownOf(peer.ahead)).isEmpty) return false;
-    const { identity } = this.#core;
+    const { holders, identity } = this.#core;
     if (!isEstablished(identity.self)) return true;
     // A member that has not connected does not block the round. If it had confirmed the leaf's tombstones, it will
     // deliver the deletes together with the dots that they removed.
-    for (const node of identity.members()) {
+    for (const node of holders.listed()) {
       const clock = node === identity.node ? undefined : this.#core.clockOf(node);
       if (clock !== undefined && !clock.ahead.intersect(target).isEmpty) return true;
     }

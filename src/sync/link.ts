@@ -176,6 +176,10 @@ export class Link {
   #acknowledged = 0;
   /** The components that track the peer were notified of this link. */
   isMet = false;
+  /** The link joins two members' copies of a space (src/spaces/space-upkeep.ts). */
+  isChannel = false;
+  /** The peer is sent no records. It is a guest copy that only hands its own over. */
+  isMuted = false;
 
   /** Set while the link is parked. `peer` and `unadvertised` then omit the dots that are unrelated to the leaf. */
   parking: ParkingHooks | null = null;

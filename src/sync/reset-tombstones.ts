@@ -131,6 +131,12 @@ export class ResetTombstones {
     this.#asked.delete(link);
   }
 
+  /** Forgets what was heard. */
+  forget(): void {
+    this.#waiting.clear();
+    this.#news.clear();
+  }
+
   // ---------------------------------------------------------------- reasons to keep a reset tombstone
 
   /**
@@ -199,15 +205,20 @@ export class ResetTombstones {
 
   /** Yields what is missing before the actor counts as heard. Yields nothing if it was heard. */
   *#unheard(actor: Actor, { actors, nodes }: Heard): Generator<MarkWait> {
-    const { engine, identity } = this.#core;
-    if (actor === engine.actor || actors.has(actor)) return;
+    const { engine, holders, identity, space } = this.#core;
+    if (actor === engine.actor) return;
     const node = identity.nodeOf(actor);
-    const reason = node === null ? 'unknown' : this.#whyNotEnded(actor, node);
+    // ⚑ guest-heard: a member's copy of a space may have been erased, so its own word is not enough.
+    const isOfCopy = space !== undefined && identity.nodes().get(node ?? '')?.entry.role !== 'leaf';
+    if (actors.has(actor) && !isOfCopy) return;
+    let reason: MayWrite | null = 'unknown';
+    if (node !== null)
+      reason = isOfCopy ? (space.isHeard(actor, node, nodes) ? null : 'runs') : this.#whyNotEnded(actor, node);
     if (reason !== null) return yield { for: 'actor', actor, node, reason };
     // A node that knows no other node may have been restored from a backup taken before it met any.
-    if (identity.nodes().countUpToTwo < 2 && this.#core.isBehind())
+    if (identity.nodes().countUpToTwo < 2 && holders.isBehind())
       return yield { for: 'actor', actor, node, reason: 'unknown' };
-    for (const member of identity.members())
+    for (const member of holders.listed())
       if (member !== identity.node && !nodes.has(member)) yield { for: 'clock', actor, node: member };
     if (node !== null && !this.#hasBrought(actor, nodes)) yield { for: 'leaf', actor, node };
   }
@@ -241,9 +252,9 @@ export class ResetTombstones {
    * must therefore have seen it, and all events of the actor that they advertised must be here.
    */
   #isRemovalHeard(node: string, actor: Actor): boolean {
-    const { identity } = this.#core;
+    const { holders, identity } = this.#core;
     const removals = identity.removalsOf(node);
-    for (const member of identity.members()) {
+    for (const member of holders.listed()) {
       if (member === identity.node) continue;
       const clock = this.#core.clockOf(member);
       if (clock === undefined || clock.ahead.max(actor) !== 0) return false;

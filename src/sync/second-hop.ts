@@ -54,11 +54,9 @@ export class SecondHop {
    * Returns the members that the peer on `link` reports as not connected or as suspect. Heartbeats add what `linked`
    * cannot express: that a peer suspects all members, and the view of an older build.
    */
-  unreachableFrom(link: Link): string[] {
+  unreachableFrom(link: Link, members: Iterable<string>): string[] {
     const suspects = readIds(this.#suspects.get(link) ?? new Uint8Array());
-    return [...this.#identity.members()].filter(
-      (node) => node !== link.info?.node && (suspects.has(node) || !this.reaches(link, node)),
-    );
+    return [...members].filter((node) => node !== link.info?.node && (suspects.has(node) || !this.reaches(link, node)));
   }
 
   /**

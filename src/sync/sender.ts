@@ -186,6 +186,7 @@ export class Sender {
   /** Whether a round would have something to send. */
   #isMissingSomething(): boolean {
     const { behind } = this.#link.peer;
+    if (this.#link.isChannel && !this.#link.unadvertisedWatermarks.isEmpty) return true;
     // A leaf may be slow to acknowledge a push, and a round for each would triple the messages.
     if (this.#link.rights !== null && this.#outbox.dots.contains(behind)) return false;
     return !behind.isEmpty && (this.#walked.isEmpty || !this.#walked.contains(behind));

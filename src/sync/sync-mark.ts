@@ -25,7 +25,8 @@ export class SyncMark {
 
   /** True once at least one peer is connected, every peer has what was here, and this replica has what they had. */
   isReached(): boolean {
-    const links = [...this.#core.links.values()];
+    this.#core.space?.demand();
+    const links = [...this.#core.links.values()].filter(({ isMuted }) => !isMuted);
     // Check every link without short-circuiting, so that the first call records all their clocks.
     return links.length > 0 && links.map((link) => this.#isMet(link)).every(Boolean);
   }

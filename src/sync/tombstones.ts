@@ -162,6 +162,7 @@ export class Tombstones {
     if (found === null) return false;
     const [wait] = this.#waits(found, grounds);
     if (wait !== undefined) return this.#keep(wait.for === 'residue' ? 'ghost: kept for residue' : 'ghost: mark kept');
+    if (this.#core.space?.keeps(tombstone)) return false;
     this.#core.engine.dropTombstone(tombstone.actor, tombstone.n, found.path, found.row);
     this.marks.dropped(found.entry, grounds);
     this.#core.count('ghost: dropped');
@@ -207,6 +208,7 @@ export class Tombstones {
     if (this.#core.role === 'leaf') return;
     const stable = new Clock();
     const others = this.others();
+    if (link.rights !== null && others.some(({ clock }) => !clock?.behind.isEmpty)) this.#core.space?.demand();
     let count = 0;
     for (const dot of dotsOf(decodeClock(dots))) {
       if (++count > TOMBSTONES_A_QUESTION) break;
@@ -256,6 +258,12 @@ export class Tombstones {
     if (newest !== undefined) this.#members.set(node, newest.peer);
   }
 
+  /** Forgets the members' clocks, and what was concluded from them. */
+  forgetClocks(): void {
+    this.#members.clear();
+    this.marks.forget();
+  }
+
   /** The last known clocks of members. The caller must update them when the local clock grows. */
   clocks(): Iterable<PeerClock> {
     return this.#members.values();
@@ -269,7 +277,7 @@ export class Tombstones {
   /** All other members that must have a tombstone before it is dropped. */
   others(): Other[] {
     const others: Other[] = [];
-    for (const node of this.#core.identity.members())
+    for (const node of this.#core.holders.listed())
       if (node !== this.#core.identity.node) others.push({ node, clock: this.#members.get(node) });
     return others;
   }

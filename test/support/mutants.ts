@@ -535,7 +535,7 @@ export const MUTANTS: readonly Mutant[] = [
     patches: [
       patch(
         'src/replica/expiry-turns.ts',
-        'this.#core.identity.members().size <= 1 || Math.abs(this.#agreedMs - aheadMs) <= SKEW_MAX_MS;',
+        'this.#core.holders.listed().size <= 1 || Math.abs(this.#agreedMs - aheadMs) <= SKEW_MAX_MS;',
         'true;',
       ),
     ],
@@ -669,7 +669,11 @@ export const MUTANTS: readonly Mutant[] = [
     rule: 'one-of-all',
     without: 'who may lack what all members have asks one of them first',
     patches: [
-      patch('src/quorum/requests.ts', 'if (!isWhole && !this.#core.isOneOfAll())', 'if (this.#last < 0 && !isWhole)'),
+      patch(
+        'src/quorum/requests.ts',
+        'if (!isWhole && !this.#core.holders.isOneOfAll())',
+        'if (this.#last < 0 && !isWhole)',
+      ),
       ...PARTIAL_TOKENS,
     ],
     profile: 'sessions',
@@ -677,7 +681,10 @@ export const MUTANTS: readonly Mutant[] = [
   {
     rule: 'known-members',
     without: 'of whom nobody has told, nobody can say what they have',
-    patches: [patch('src/replica/seen.ts', '  if (!roster.isKnown) return seen;\n', ''), ...PARTIAL_TOKENS],
+    patches: [
+      patch('src/replica/seen.ts', '  if (core.holders.copies() === null) return seen;\n', ''),
+      ...PARTIAL_TOKENS,
+    ],
     profile: 'sessions',
   },
   {

@@ -307,14 +307,14 @@ export class LinkGate implements Gate {
 
   /** The leaf's members go by id. Once one has answered, the others lack its events and `#mustWait` for them. */
   #hasTurn(): boolean {
-    const { engine, identity, forwarding } = this.#core;
+    const { engine, holders, identity, forwarding } = this.#core;
     const { monoMs } = this.#parts.now();
     const { rights, peer } = this.#link;
     const events = rights?.ownOf(peer.ahead) ?? NOTHING;
     // A removal without any event must get its turn too.
     if (this.#turn === null || (!events.isEmpty && engine.clock.contains(this.#turn.events)))
       this.#turn = { events, sinceMs: monoMs };
-    const earlier = [...identity.members()].filter(
+    const earlier = [...holders.listed()].filter(
       (node) => node < identity.node && forwarding.secondHop?.reaches(this.#link, node),
     );
     return monoMs - this.#turn.sinceMs >= TURN_MS * Math.min(earlier.length, TURNS_MAX);
@@ -345,7 +345,8 @@ export class LinkGate implements Gate {
       this.#wait = { awaited: missing, events: own, sinceMs: monoMs };
     const { awaited, sinceMs } = this.#wait as NonNullable<typeof earlier>;
     if (engine.clock.contains(awaited)) return false;
-    const others = [...identity.members()].filter((node) => node !== identity.node);
+    this.#core.space?.demand();
+    const others = [...this.#core.holders.listed()].filter((node) => node !== identity.node);
     const lacksThem = (node: string): boolean =>
       [...this.#core.memberLinks].some(
         (link) => link.isReady && link.info?.node === node && link.peer.ahead.intersect(missing).isEmpty,

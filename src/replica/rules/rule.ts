@@ -12,6 +12,8 @@ import type { Grant } from '../../cluster/grants.ts';
 export interface ProposedWrite {
   /** The claims of the writer's token. Null if the writer has none. */
   readonly token: Grant | null;
+  /** The name of the space. Absent in the default space. */
+  readonly space?: string;
   readonly key: string;
   /** The path through nested maps, outermost field first. Empty unless the key holds a map. */
   readonly fields: readonly string[];

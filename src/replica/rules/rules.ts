@@ -102,10 +102,11 @@ export class Rules {
   /** Returns null if the whole batch is allowed. */
   judge(changes: readonly Change[], token: Grant | null): Refusal | null {
     const { wallMs } = this.#parts.now();
+    const space = this.#core.space?.name;
     for (const change of this.#rules.length === 0 ? [] : changes) {
       const outcome = this.hasNotes && isCounter(change.path) ? this.#counters.settled(change) : change;
       for (const write of writesOf(outcome, token, wallMs)) {
-        const reason = this.#ask(write);
+        const reason = this.#ask(space === undefined ? write : { ...write, space });
         if (reason !== null) return { path: change.path, key: write.key, reason };
       }
     }
