@@ -46,9 +46,9 @@ export class BaseMaker {
     if (path !== MARKERS) this.#hasChanged = true;
   }
 
-  /** Creates a base if one is due. Syncing a space writes no event, so there it needs a local write or `isAsked`. */
-  advance(now: Now, isAsked = false): void {
-    if (this.#core.space !== undefined && !isAsked && this.#own === this.#lastOwn) return;
+  /** Creates a base if one is due. Syncing a space writes no event, so there it needs a local write. */
+  advance(now: Now): void {
+    if (this.#core.space !== undefined && this.#own === this.#lastOwn) return;
     try {
       this.#advance(now);
       this.#lastOwn = this.#own;

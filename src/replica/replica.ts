@@ -996,7 +996,7 @@ export class Replica implements ReplicaCore {
 
   nameClock(now: Now): void {
     this.#enter(now);
-    this.#baseMaker?.advance(now, true);
+    this.#baseMaker?.advance(now);
   }
 
   sessionClock(): Clock {

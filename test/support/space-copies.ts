@@ -37,7 +37,7 @@ export class TestCopy {
   isVerified = true;
   /** While true, closed batches do not become durable. */
   isDiskStalled = false;
-  store = new SortedMap();
+  store = new SortedMap<Uint8Array>();
   replica!: Replica;
   space!: SpaceReplica;
   summary!: CopySummary;
@@ -82,7 +82,7 @@ export class TestCopy {
 
   /** Replaces the copy by an empty one. */
   erase(): void {
-    this.store = new SortedMap();
+    this.store = new SortedMap<Uint8Array>();
     this.load(null);
   }
 
