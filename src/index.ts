@@ -93,7 +93,17 @@ export type { Lost } from './backup/salvage.ts';
 export type { ExportedItem } from './backup/export.ts';
 export type { ImportResult } from './backup/import.ts';
 export type { BackupOptions } from './backup/backup.ts';
-export { backupSince, type Restored, restore, type RestoreOptions, type RestoreProgress } from './backup/restore.ts';
+export type { BackupSpaces } from './backup/format.ts';
+export {
+  type BackupInfo,
+  backupInfo,
+  backupSince,
+  type Restored,
+  type RestoredSpaces,
+  restore,
+  type RestoreOptions,
+  type RestoreProgress,
+} from './backup/restore.ts';
 export type { JournalOptions, ListenOptions, OpenOptions, SwarmOptions, TokenFunction } from './node/options.ts';
 export type { SignInStatus } from './node/sign-in.ts';
 export type { DestroyOptions } from './store/destroying.ts';

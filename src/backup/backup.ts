@@ -13,6 +13,8 @@
  * whole dot index. And the backup must include every record that has its own causal context, because restoring it
  * without that context could bring back removed values. Such records have no index, so if there are any, all records
  * are scanned.
+ *
+ * A store's spaces follow its default space (spaces-backup.ts).
  */
 import { hex } from '../protocol/terms.ts';
 import { randomBytes } from 'node:crypto';
@@ -26,7 +28,17 @@ import type { Path } from '../../crdts/path.ts';
 import type { Row, SentRecord } from '../../crdts/record.ts';
 import { dotOfKey, keyOfDot } from '../../crdts/records.ts';
 import { packView } from './agreement-view.ts';
-import { type Alive, type BackupPiece, type BackupSince, BackupWriter, HOLDING_KEYS } from './format.ts';
+import {
+  type Alive,
+  type BackupClocks,
+  type BackupPiece,
+  type BackupSince,
+  BackupWriter,
+  type HeaderSpaces,
+  HOLDING_KEYS,
+  isSameScope,
+} from './format.ts';
+import { hasSpaces } from '../spaces/keys.ts';
 import type { OrderedStore } from '../../crdts/store.ts';
 import type { Snapshot } from '../storage/contract.ts';
 import { sha256 } from '../system/hash.ts';
@@ -41,6 +53,9 @@ const PIECE_BYTES = 128 * 1024;
 /** Dots read from the index per step, and runs of dots per `alive` piece (at most 100 kB). */
 const STEP_DOTS = 2_000;
 const PIECE_RUNS = 20_000;
+/** Pieces are sent together until they reach this size, or this much time has passed. A small space takes 400 bytes. */
+const CHUNK_BYTES = 16 * 1024;
+const TURN_MS = 2;
 
 export interface BackupOptions {
   /**
@@ -52,7 +67,8 @@ export interface BackupOptions {
 }
 
 /**
- * Yields the bytes of a backup of `snapshot`, and leaves the snapshot open. Throws `RecordDamaged` if a record is
+ * Yields the bytes of a backup of `snapshot`, and leaves the snapshot open. With `space`, it covers only that space.
+ * Throws `RecordDamaged` if a record is
  * unreadable or the records do not match the fingerprint, and `BackupAhead` if the store lacks events that the earlier
  * backup has. If the signal is aborted, throws its reason.
  */
@@ -60,26 +76,68 @@ export async function* backupOf(
   snapshot: Snapshot,
   since: BackupSince | null,
   signal: AbortSignal | undefined,
+  space?: string,
 ): AsyncGenerator<Uint8Array> {
-  const writer = new BackupWriter();
-  for (const piece of piecesOf(snapshot, since, sha256)) {
-    signal?.throwIfAborted();
-    if (piece !== null) yield writer.bytesOf(piece);
-    await new Promise((resolve) => setImmediate(resolve));
+  const out = new Streaming(signal);
+  if (space === undefined && !hasSpaces(snapshot)) return yield* out.write(piecesOf(snapshot, since, sha256));
+  const { piecesOfMember, piecesOfSpace } = await import('./spaces-backup.ts');
+  yield* out.write(
+    space === undefined ? piecesOfMember(snapshot, since, sha256) : piecesOfSpace(snapshot, space, since, sha256),
+  );
+}
+
+/** Turns the pieces of one backup into bytes, and lets the event loop run in between. */
+export class Streaming {
+  readonly #writer = new BackupWriter();
+  readonly #signal: AbortSignal | undefined;
+
+  constructor(signal: AbortSignal | undefined) {
+    this.#signal = signal;
+  }
+
+  async *write(pieces: Iterable<BackupPiece | null>): AsyncGenerator<Uint8Array, void> {
+    const chunk: Uint8Array[] = [];
+    let byteCount = 0;
+    let turnMs = performance.now() + TURN_MS;
+    for (const piece of pieces) {
+      this.#signal?.throwIfAborted();
+      if (piece !== null) {
+        const bytes = this.#writer.bytesOf(piece);
+        chunk.push(bytes);
+        byteCount += bytes.length;
+      }
+      if (piece?.type !== 'header' && byteCount < CHUNK_BYTES && performance.now() < turnMs) continue;
+      if (byteCount > 0) yield Buffer.concat(chunk.splice(0));
+      byteCount = 0;
+      await new Promise((resolve) => setImmediate(resolve));
+      turnMs = performance.now() + TURN_MS;
+    }
+    if (byteCount > 0) yield Buffer.concat(chunk);
   }
 }
 
 /**
- * Yields the pieces of a backup of `store`, which must not change meanwhile. Yields null for a step that produced no
+ * Yields the pieces of the default space of `store`, which must not change meanwhile. Yields null for a step that produced no
  * piece.
  */
 export function* piecesOf(
   store: OrderedStore,
   since: BackupSince | null,
   hash: (bytes: Uint8Array) => Uint8Array,
+  spaces?: HeaderSpaces,
 ): Generator<BackupPiece | null> {
   const engine = new Engine(store);
-  yield headerOf(store, engine, since);
+  yield headerOf(store, engine, since, spaces);
+  yield* contentsOf(engine, since, hash);
+}
+
+/** Yields the records of a key space, and their end. */
+export function* contentsOf(
+  engine: Engine,
+  since: BackupSince | null,
+  hash: (bytes: Uint8Array) => Uint8Array,
+): Generator<BackupPiece | null> {
+  const { store } = engine;
   const tally = { records: 0, dots: 0, sum: new Fingerprint(hash) };
   if (since === null) {
     yield* allRecords(engine, tally);
@@ -107,9 +165,13 @@ function changedUnseen(): HearsayError {
   return new HearsayError('RecordDamaged', text);
 }
 
-function headerOf(store: OrderedStore, engine: Engine, since: BackupSince | null): BackupPiece {
+function headerOf(store: OrderedStore, engine: Engine, since: BackupSince | null, spaces?: HeaderSpaces): BackupPiece {
   const saved = savedIdentity(store);
   if (saved === null) throw new HearsayError('StorageMissing', 'The store is empty because it has never been used.');
+  if (since !== null && !isSameScope(since.spaces, spaces)) {
+    const text = 'The earlier backup covers other spaces than this one, or the whole cluster. Make a full backup.';
+    throw new HearsayError('BackupAhead', text, { node: saved.node, backup: since.node });
+  }
   if (since !== null && (since.node !== saved.node || !engine.clock.contains(since.clock))) {
     const text =
       since.node === saved.node
@@ -125,8 +187,7 @@ function headerOf(store: OrderedStore, engine: Engine, since: BackupSince | null
     throw new HearsayError('BackupAhead', text, { node: saved.node, backup: since.node });
   }
   const [entry] = engine.read(pathOfNode(saved.node)).entries;
-  const removals = new RemovalNotes(engine);
-  const bases = packBases(new ClockBases(engine).recent(() => true));
+  const { clock, floors, bases, removals } = clocksOf(engine);
   const agreement = packView(store);
   return {
     type: 'header',
@@ -135,16 +196,26 @@ function headerOf(store: OrderedStore, engine: Engine, since: BackupSince | null
       ...saved,
       name: (entry && readRecord(saved.node, entry.body)?.entry.name) ?? '',
       createdMs: Date.now(),
-      clock: engine.clock,
-      floors: engine.watermarks,
+      clock,
+      floors,
       since: since?.id ?? null,
-      ...(bases && { bases: Buffer.from(bases).toString('base64url') }),
+      ...(bases !== undefined && { bases }),
       ...(hasMoved && { holding }),
       ...(agreement !== '' && { agreement }),
-      ...(removals.size > 0 && {
-        removals: removals.all.map((note) => Buffer.from(encodeNote(note)).toString('base64url')),
-      }),
+      ...(removals && { removals }),
+      ...(spaces && { spaces }),
     },
+  };
+}
+
+export function clocksOf(engine: Engine): BackupClocks {
+  const removals = new RemovalNotes(engine).all.map((note) => Buffer.from(encodeNote(note)).toString('base64url'));
+  const bases = packBases(new ClockBases(engine).recent(() => true));
+  return {
+    clock: engine.clock,
+    floors: engine.watermarks,
+    ...(bases && { bases: Buffer.from(bases).toString('base64url') }),
+    ...(removals.length > 0 && { removals }),
   };
 }
 

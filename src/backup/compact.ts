@@ -1,5 +1,7 @@
 /** `compact({ dir })` shrinks a store's data file to the size of its contents. */
-import { compactLmdb } from '../storage/lmdb/compact.ts';
+import { hasSpaces } from '../spaces/keys.ts';
+import type { Storage } from '../storage/contract.ts';
+import { compactLmdb, type Gap, type Settle } from '../storage/lmdb/compact.ts';
 import { openLmdb } from '../storage/lmdb/lmdb.ts';
 import { hasCorrupt, type Lost, settle } from './salvage.ts';
 
@@ -29,7 +31,10 @@ export interface Compacted {
  */
 export async function compact({ dir, salvage = false }: CompactOptions): Promise<Compacted> {
   let lost: Lost | undefined;
-  const compacted = await compactLmdb(dir, salvage ? (store, gaps) => void (lost = settle(store, gaps)) : null);
+  const settleAll: Settle = async (store, gaps) => {
+    lost = await withSpaces(store, gaps, settle(store, gaps));
+  };
+  const compacted = await compactLmdb(dir, salvage ? settleAll : null);
   if (salvage) lost ??= await leaveOutCorrupt(dir);
   return { ...compacted, ...(lost !== undefined && { lost }) };
 }
@@ -38,11 +43,25 @@ export async function compact({ dir, salvage = false }: CompactOptions): Promise
 async function leaveOutCorrupt(dir: string): Promise<Lost | undefined> {
   const storage = await openLmdb({ dir });
   try {
-    if (!hasCorrupt(storage)) return undefined;
-    const lost = settle(storage, []);
+    const lost = await withSpaces(storage, [], hasCorrupt(storage) ? settle(storage, []) : undefined);
     await storage.commit();
     return lost;
   } finally {
     await storage.close();
   }
+}
+
+/** Salvages the spaces, and adds their losses to those of the default space. */
+async function withSpaces(storage: Storage, gaps: readonly Gap[], lost: Lost | undefined): Promise<Lost | undefined> {
+  if (!hasSpaces(storage)) return lost;
+  const more = await (await import('./spaces-salvage.ts')).settleSpaces(storage, gaps);
+  if (more === undefined) return lost;
+  const { records = 0, isAtLeast = false, keys = [], isIdentityLost = false } = lost ?? {};
+  return {
+    records: records + more.records,
+    isAtLeast: isAtLeast || more.isAtLeast,
+    keys,
+    spaces: more.spaces,
+    isIdentityLost,
+  };
 }

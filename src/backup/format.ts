@@ -9,6 +9,11 @@
  *     end      { records, dots, fingerprint }
  *     "end\n"
  *
+ * A backup with spaces has version 2, so that older builds refuse it. More pieces follow the first `end`:
+ *
+ *     space    { name, clock, floors }, then its records and its end; or { name } if it is deleted    (repeated)
+ *     last
+ *
  * Each piece is `type, length, payload, checksum`. The checksum covers the piece *and the previous checksum*, so the
  * reader detects a piece that is changed, missing, duplicated or from another backup, at the place where it occurs. A
  * truncated file is detected by its missing end.
@@ -22,12 +27,40 @@ import { HearsayError } from '../../crdts/error.ts';
 import { PATH_BYTES_MAX } from '../../crdts/path.ts';
 import { readRecords, type SentRecord, writeRecords } from '../../crdts/record.ts';
 import type { Key } from '../../crdts/store.ts';
+import { isSpaceName } from '../cluster/space-name.ts';
 
-const BACKUP_VERSION = 1;
+const BACKUP_VERSION = 2;
 const MAGIC = 'hearsay backup ';
 const END_MARK = 'end\n';
 
-export interface BackupHeader {
+/** What a key space stores besides its records. */
+export interface BackupClocks {
+  readonly clock: Clock;
+  readonly floors: Clock;
+  /** The latest bases of the clock (src/sync/clock-bases.ts), in base64url. Absent if there are none. */
+  readonly bases?: string | undefined;
+  /** The stored notes of removals in progress, in base64url, oldest first. Absent if there are none. */
+  readonly removals?: readonly string[] | undefined;
+}
+
+/** Which spaces a backup has. */
+export interface BackupSpaces {
+  /** All copies on one member, all spaces of the cluster, or one space. */
+  readonly scope: 'node' | 'cluster' | 'space';
+  /** The space, if the scope is `space`. */
+  readonly name?: string | undefined;
+  /** The cluster's setting. Null if the store was restored and has not learned it yet. */
+  readonly copies: number | 'all' | null;
+  /** The slots that the member did not hold. Their spaces are absent or incomplete. Empty unless the scope is `node`. */
+  readonly missingSlots: readonly number[];
+}
+
+export interface HeaderSpaces extends BackupSpaces {
+  /** See space-sums.ts. Empty if the scope is `cluster`. */
+  readonly sums: string;
+}
+
+export interface BackupHeader extends BackupClocks {
   /** The id of this backup, as 32 hexadecimal digits. */
   readonly id: string;
   readonly cluster: string | null;
@@ -36,14 +69,10 @@ export interface BackupHeader {
   readonly role: 'member' | 'leaf';
   readonly interests: readonly string[] | null;
   readonly createdMs: number;
-  readonly clock: Clock;
-  readonly floors: Clock;
   /** The id of the backup that this one continues, or null for a full backup. */
   readonly since: string | null;
-  /** The latest bases of the clock (src/sync/clock-bases.ts), in base64url. Absent if there are none. */
-  readonly bases?: string | undefined;
-  /** The stored notes of removals in progress, in base64url, oldest first. Absent if there are none. */
-  readonly removals?: readonly string[] | undefined;
+  /** Absent if the store has no spaces. */
+  readonly spaces?: HeaderSpaces | undefined;
   /**
    * Set for a leaf whose interests have changed. `holding` has the values of `HOLDING_KEYS` in base64url ('' if unset),
    * and `disowned` has the actors that the leaf gave up.
@@ -77,9 +106,16 @@ export type BackupPiece =
   | { readonly type: 'header'; readonly header: BackupHeader }
   | { readonly type: 'records'; readonly records: readonly SentRecord[] }
   | { readonly type: 'alive'; readonly alive: Alive }
-  | { readonly type: 'end'; readonly end: BackupEnd };
+  | { readonly type: 'end'; readonly end: BackupEnd }
+  /** `clocks` is null if the space is deleted. */
+  | { readonly type: 'space'; readonly name: string; readonly clocks: BackupClocks | null }
+  | { readonly type: 'last' };
 
-const TYPES = ['header', 'records', 'alive', 'end'] as const;
+const TYPES = ['header', 'records', 'alive', 'end', 'space', 'last'] as const;
+
+const versionOf = ({ spaces }: BackupHeader): number => (spaces === undefined ? 1 : 2);
+const lastTypeOf = ({ spaces }: BackupHeader): BackupPiece['type'] => (spaces === undefined ? 'end' : 'last');
+
 /** Type and length. */
 const HEAD_BYTES = 5;
 const CHECK_BYTES = 8;
@@ -95,7 +131,7 @@ const writer = new Writer();
 /** Encodes pieces, which must be passed in order. */
 export class BackupWriter {
   #check: Uint8Array = new Uint8Array(CHECK_BYTES);
-  #isBegun = false;
+  #lastType: BackupPiece['type'] = 'end';
 
   /** Also adds the first line before the first piece, and the end marker after the last. */
   bytesOf(piece: BackupPiece): Uint8Array {
@@ -104,14 +140,14 @@ export class BackupWriter {
     head.writeUInt8(TYPES.indexOf(piece.type), 0);
     head.writeUInt32BE(payload.length, 1);
     this.#check = checkOf(this.#check, head, payload);
-    const before = this.#isBegun ? '' : `${MAGIC}${BACKUP_VERSION}\n`;
-    this.#isBegun = true;
+    const before = piece.type === 'header' ? `${MAGIC}${versionOf(piece.header)}\n` : '';
+    if (piece.type === 'header') this.#lastType = lastTypeOf(piece.header);
     return Buffer.concat([
       Buffer.from(before),
       head,
       payload,
       this.#check,
-      Buffer.from(piece.type === 'end' ? END_MARK : ''),
+      Buffer.from(piece.type === this.#lastType ? END_MARK : ''),
     ]);
   }
 }
@@ -123,10 +159,14 @@ function checkOf(before: Uint8Array, head: Uint8Array, payload: Uint8Array): Buf
 
 function encodePiece(piece: BackupPiece): Uint8Array {
   switch (piece.type) {
-    case 'header': {
-      const { clock, floors, ...rest } = piece.header;
-      return Buffer.from(JSON.stringify({ ...rest, clock: clockText(clock), floors: clockText(floors) }));
-    }
+    case 'header':
+      return withClocks(piece.header);
+    case 'space':
+      return piece.clocks === null
+        ? Buffer.from(JSON.stringify({ name: piece.name }))
+        : withClocks({ ...piece.clocks, name: piece.name });
+    case 'last':
+      return new Uint8Array(0);
     case 'records':
       writeRecords(writer.reset(), piece.records);
       return writer.finish();
@@ -142,6 +182,10 @@ function encodePiece(piece: BackupPiece): Uint8Array {
   }
 }
 
+function withClocks({ clock, floors, ...rest }: BackupClocks & { readonly name: string }): Uint8Array {
+  return Buffer.from(JSON.stringify({ ...rest, clock: clockText(clock), floors: clockText(floors) }));
+}
+
 function clockText(clock: Clock): string {
   clock.write(writer.reset());
   return Buffer.from(writer.view()).toString('base64url');
@@ -150,7 +194,7 @@ function clockText(clock: Clock): string {
 // ---------------------------------------------------------------- reading
 
 /**
- * Yields the verified pieces of a backup: a header, records, any `alive` pieces, and the end. `name` is used in error
+ * Yields the verified pieces of a backup: a header, records, any `alive` pieces, the end, and any spaces. `name` is used in error
  * messages. Throws `BackupForeign` if the data is not a backup, `FormatTooNew`, or `BackupBroken` if it is corrupt or
  * truncated.
  */
@@ -158,7 +202,7 @@ export async function* readBackup(source: AsyncIterable<Uint8Array>, name: strin
   const bytes = new Pull(source);
   await readLine(bytes, name);
   let check: Uint8Array = new Uint8Array(CHECK_BYTES);
-  for (let last = ''; ; ) {
+  for (let lastType = ''; ; ) {
     const head = await bytes.take(HEAD_BYTES);
     const length = head?.readUInt32BE(1) ?? 0;
     const type = TYPES[head?.readUInt8(0) ?? -1];
@@ -168,10 +212,11 @@ export async function* readBackup(source: AsyncIterable<Uint8Array>, name: strin
     if (payload === null || told === null) throw broken(name, bytes.at);
     check = checkOf(check, head, payload);
     // There must be exactly one header, and it must come first.
-    if (!told.equals(check) || (type === 'header') !== (last === '')) throw broken(name, bytes.at);
-    yield decodePiece(type, payload, name, bytes.at);
-    if (type === 'end') break;
-    last = type;
+    if (!told.equals(check) || (type === 'header') !== (lastType === '')) throw broken(name, bytes.at);
+    const piece = decodePiece(type, payload, name, bytes.at);
+    if (piece.type === 'header') lastType = lastTypeOf(piece.header);
+    yield piece;
+    if (type === lastType) break;
   }
   const mark = await bytes.take(END_MARK.length);
   if (mark?.toString('latin1') !== END_MARK || (await bytes.take(1)) !== null) throw broken(name, bytes.at);
@@ -198,9 +243,22 @@ function decodePiece(type: BackupPiece['type'], payload: Uint8Array, name: strin
       case 'header': {
         const { clock, floors, ...rest } = JSON.parse(Buffer.from(payload).toString()) as Record<string, unknown>;
         const header = { ...rest, clock: clockOf(clock), floors: clockOf(floors) } as unknown as BackupHeader;
-        refuseUnless(isHeader(header), 'a header');
+        refuseUnless(isHeader(header) && isClocks(header), 'a header');
         return { type, header };
       }
+      case 'space': {
+        const {
+          name: space,
+          clock,
+          floors,
+          ...rest
+        } = JSON.parse(Buffer.from(payload).toString()) as Record<string, unknown>;
+        const clocks = clock === undefined ? null : { ...rest, clock: clockOf(clock), floors: clockOf(floors) };
+        refuseUnless(isSpaceName(space) && (clocks === null || isClocks(clocks)), 'a space');
+        return { type, name: space as string, clocks };
+      }
+      case 'last':
+        return { type };
       case 'records':
         return { type, records: readRecords(reader, PATH_BYTES_MAX).map(refuseOmitted) };
       case 'alive': {
@@ -229,19 +287,27 @@ const isHeader = ({
   interests,
   createdMs,
   since,
-  removals,
   holding,
-  bases,
   agreement,
+  spaces,
 }: BackupHeader): boolean =>
   [id, node].every(isId) &&
   [cluster, since].every((each) => each === null || isId(each)) &&
   typeof name === 'string' &&
   (role === 'member' || role === 'leaf') &&
   (interests === null || isTexts(interests)) &&
-  [removals, holding].every((each) => each === undefined || isTexts(each)) &&
-  [bases, agreement].every((each) => each === undefined || typeof each === 'string') &&
+  (holding === undefined || isTexts(holding)) &&
+  (agreement === undefined || typeof agreement === 'string') &&
+  (spaces === undefined || isSpaces(spaces)) &&
   Number.isFinite(createdMs);
+
+const isClocks = ({ bases, removals }: BackupClocks): boolean =>
+  (bases === undefined || typeof bases === 'string') && (removals === undefined || isTexts(removals));
+
+const isSpaces = ({ scope, name, missingSlots, sums }: HeaderSpaces): boolean =>
+  (scope === 'space' ? isSpaceName(name) : scope === 'node' || scope === 'cluster') &&
+  Array.isArray(missingSlots) &&
+  typeof sums === 'string';
 
 /** A peer may omit a payload that the receiver already has, but a backup may not. */
 function refuseOmitted(record: SentRecord): SentRecord {
@@ -297,12 +363,24 @@ export interface BackupSince {
   readonly id: string;
   readonly node: string;
   readonly clock: Clock;
+  readonly spaces?: Pick<HeaderSpaces, 'scope' | 'name' | 'sums'> | undefined;
 }
 
+/** Whether two backups cover the same spaces. A member's backup does so before and after spaces are enabled. */
+export const isSameScope = (a: BackupSince['spaces'], b: BackupSince['spaces']): boolean =>
+  (a?.scope ?? 'node') === (b?.scope ?? 'node') && a?.name === b?.name;
+
+const SCOPES = ['node', 'cluster', 'space'] as const;
+
 /** Encodes it as text for use in a request. */
-export function encodeSince({ id, node, clock }: BackupSince): string {
+export function encodeSince({ id, node, clock, spaces }: BackupSince): string {
   writer.reset().byteString(toByteString(Buffer.from(id + node, 'hex')));
   clock.write(writer);
+  if (spaces !== undefined) {
+    writer.byte(SCOPES.indexOf(spaces.scope));
+    writer.blob(Buffer.from(spaces.name ?? ''));
+    writer.blob(Buffer.from(spaces.sums, 'base64url'));
+  }
   return Buffer.from(writer.view()).toString('base64url');
 }
 
@@ -313,7 +391,14 @@ export function decodeSince(text: string): BackupSince {
     const [id, node] = [reader.byteString(16), reader.byteString(16)].map((part) =>
       Buffer.from(fromByteString(part)).toString('hex'),
     ) as [string, string];
-    return { id, node, clock: Clock.read(reader) };
+    const clock = Clock.read(reader);
+    if (reader.done) return { id, node, clock };
+    const scope = SCOPES[reader.byte()] ?? 'cluster';
+    const [name, sums] = [
+      Buffer.from(reader.blobCopy()).toString(),
+      Buffer.from(reader.blobCopy()).toString('base64url'),
+    ];
+    return { id, node, clock, spaces: { scope, sums, ...(scope === 'space' && { name }) } };
   } catch (cause) {
     throw new HearsayError(
       'InvalidClock',

@@ -1,7 +1,7 @@
 /**
  * Keeps a corrupt data directory readable for inspection, so that losing one part of the store does not block the rest.
  *
- *     records and the dot index          corruption is reported to the reader (src/inspect/readable.ts)
+ *     records, the dot index, spaces     corruption is reported to the reader (src/inspect/readable.ts)
  *     clocks, members, other metadata    unreadable entries count as absent, so the records stay accessible
  *     the node's identity                if it is lost, a placeholder is used
  */
@@ -13,6 +13,7 @@ import { IDENTITY_KEY, saveIdentity } from '../cluster/identity.ts';
 import type { Snapshot, Storage } from '../storage/contract.ts';
 import { CorruptStorage } from '../storage/integrity/corrupt-storage.ts';
 import { memoryStorage } from '../storage/memory.ts';
+import { SPACES_KINDS } from '../sync/key-spaces.ts';
 import { behindCorruption } from '../inspect/readable.ts';
 
 /** Takes ownership of `storage`. An intact storage is returned unchanged. */
@@ -42,8 +43,9 @@ function readingOf(store: CorruptStorage): OrderedStore {
   };
 }
 
-/** Whether the range may contain user records or dot-index entries. */
-const isVital = (start: Key, end: Key): boolean => isAnyOf(['d', 'i'], start, end) || (start < 's' && end > USERS);
+/** Whether the range may contain user records, dot-index entries or spaces. */
+const isVital = (start: Key, end: Key): boolean =>
+  isAnyOf(['d', 'i', ...SPACES_KINDS], start, end) || (start < 's' && end > USERS);
 
 /** Whether the range may contain keys that start with one of the letters. */
 export const isAnyOf = (letters: readonly string[], start: Key, end: Key): boolean =>

@@ -11,37 +11,34 @@
  *
  * A backup may hold values that the cluster has deleted since, and whose tombstones are already dropped. A restored
  * member therefore starts as *returning* (src/replica/joining.ts): it pulls from its peers before it sends anything.
+ *
+ * Restored spaces are guest copies (spaces-restore.ts).
  */
 import { messageOf } from '../storage/refusals.ts';
 import { syncDirectory } from '../storage/fsync.ts';
-import { hex, unhex } from '../protocol/terms.ts';
+import { hex } from '../protocol/terms.ts';
 import { randomBytes } from 'node:crypto';
 import { createReadStream } from 'node:fs';
 import { mkdir, open, readdir, rename, rm, rmdir, stat } from 'node:fs/promises';
 import { basename, dirname, join, resolve } from 'node:path';
-import { Clock } from '../../crdts/clock.ts';
-import { ClockBases } from '../sync/clock-bases.ts';
-import { Engine } from '../../crdts/engine.ts';
 import { HearsayError } from '../../crdts/error.ts';
-import type { Path } from '../../crdts/path.ts';
-import type { Row } from '../../crdts/record.ts';
 import type { OrderedStore } from '../../crdts/store.ts';
 import { unpackView } from './agreement-view.ts';
-import { scopeOf } from './backup.ts';
 import {
-  type Alive,
-  type BackupEnd,
   type BackupHeader,
   type BackupPiece,
+  type BackupSpaces,
   encodeSince,
+  type HeaderSpaces,
   HOLDING_KEYS,
+  isSameScope,
   readBackup,
 } from './format.ts';
 import { finishLmdb, openLmdb } from '../storage/lmdb/lmdb.ts';
 import { sha256 } from '../system/hash.ts';
-import { Fingerprint } from '../repair/fingerprint.ts';
 import { saveIdentity } from '../cluster/identity.ts';
-import { decodeNote, RemovalNotes } from '../replica/removal-notes.ts';
+import { Refill } from './refill.ts';
+import type { SpacesBuilding } from './spaces-restore.ts';
 
 export interface RestoreOptions {
   /** The directory for the new store. It must be empty or not exist. */
@@ -53,7 +50,12 @@ export interface RestoreOptions {
    * of the same cluster.
    */
   readonly keepId?: boolean | undefined;
-  /** Called after each piece of a backup file. */
+  /**
+   * `[i, n]` restores the default space and only the i-th of n shares of the spaces, counted from 1. Restore each share
+   * on its own machine. Default: all spaces.
+   */
+  readonly part?: readonly [i: number, n: number] | undefined;
+  /** Called as the files are read. */
   readonly onProgress?: ((progress: RestoreProgress) => void) | undefined;
   readonly signal?: AbortSignal | undefined;
 }
@@ -79,10 +81,38 @@ export interface Restored {
   readonly fingerprint: string;
   /** Set if the store has a view of the agreement table. It has no vote. */
   readonly hasAgreementView?: true;
+  /**
+   * Set if the backup has spaces. They can be used once the node has joined a cluster with spaces, or once spaces are
+   * enabled again.
+   */
+  readonly spaces?: RestoredSpaces;
 }
+
+export interface RestoredSpaces extends BackupSpaces {
+  /** The numbers of restored spaces, and of names that stay deleted. */
+  readonly count: number;
+  readonly deleted: number;
+}
+
+/** What the header of a backup says. */
+export interface BackupInfo {
+  /** The node that made it. */
+  readonly of: { readonly node: string; readonly name: string };
+  readonly createdMs: number;
+  readonly isIncremental: boolean;
+  /** Absent if the store had no spaces. */
+  readonly spaces?: BackupSpaces;
+}
+
+/** The most shares: one slot each. */
+const PARTS_MAX = 1_024;
+/** The pieces of spaces are small, so they share a commit up to these limits. */
+const COMMIT_PIECES = 256;
+const COMMIT_BYTES = 128 * 1024;
 
 /**
  * Restores a store from backup files. After an error, no partial store is left. Throws:
+ *   - `InvalidOption` if `part` is invalid or the backup has no spaces to share, or if `keepId` cannot be used
  *   - `DirectoryInUse` if `dir` is not empty
  *   - `BackupForeign` if a file is not a backup, or is a backup of a different node
  *   - `BackupOrder` if the first file is not a full backup, or a file does not follow the previous one
@@ -95,6 +125,7 @@ export async function restore(options: RestoreOptions): Promise<Restored> {
     throw new HearsayError('InvalidOption', 'The option files must list at least one full backup.', {
       option: 'files',
     });
+  checkPart(options);
   const home = resolve(dir);
   await refuseInUse(home);
   const workshop = join(dirname(home), `.${basename(home)}.restoring-${hex(randomBytes(4))}`);
@@ -114,6 +145,16 @@ export async function restore(options: RestoreOptions): Promise<Restored> {
   }
 }
 
+const invalid = (option: string, text: string): HearsayError => new HearsayError('InvalidOption', text, { option });
+
+function checkPart({ part, keepId }: RestoreOptions): void {
+  if (part === undefined) return;
+  const [i = 0, n = 0] = Array.isArray(part) && part.length === 2 && part.every(Number.isInteger) ? part : [];
+  if (i < 1 || i > n || n > PARTS_MAX)
+    throw invalid('part', `The option part must be two integers i and n, with 1 ≤ i ≤ n ≤ ${PARTS_MAX}.`);
+  if (keepId === true) throw invalid('keepId', 'The option keepId cannot be used with part. Each part is a new node.');
+}
+
 /** Rewrites an error to name the target directory, because the caller never sees the temporary one. */
 function aboutHome(error: unknown, workshop: string, home: string): unknown {
   if (!(error instanceof HearsayError) || error.facts['dir'] !== workshop) return error;
@@ -129,9 +170,25 @@ function aboutHome(error: unknown, workshop: string, home: string): unknown {
  * the end marker. Throws the same errors as `restore`.
  */
 export async function backupSince(file: string): Promise<string> {
+  return encodeSince(await headerIn(file));
+}
+
+/** Describes the backup in `file`. It checks and throws like `backupSince`. */
+export async function backupInfo(file: string): Promise<BackupInfo> {
+  const { node, name, createdMs, since, spaces } = await headerIn(file);
+  return {
+    of: { node, name },
+    createdMs,
+    isIncremental: since !== null,
+    ...(spaces && { spaces: withoutSums(spaces) }),
+  };
+}
+
+const withoutSums = ({ sums: _, ...rest }: HeaderSpaces): BackupSpaces => rest;
+
+async function headerIn(file: string): Promise<BackupHeader> {
   await refuseCutOff(file);
-  for await (const piece of readBackup(chunksOf(file), file))
-    if (piece.type === 'header') return encodeSince(piece.header);
+  for await (const piece of readBackup(chunksOf(file), file)) if (piece.type === 'header') return piece.header;
   throw new HearsayError('BackupBroken', `${file} is empty. Use another backup.`, { file });
 }
 
@@ -194,7 +251,7 @@ async function* chunksOf(file: string): AsyncGenerator<Uint8Array> {
 
 async function build(
   workshop: string,
-  { files, keepId = false, onProgress, signal }: RestoreOptions,
+  { files, keepId = false, part, onProgress, signal }: RestoreOptions,
 ): Promise<Restored> {
   const sizes = await Promise.all(
     files.map((file) => stat(file).catch((cause) => Promise.reject(unreadable(file, cause)))),
@@ -203,20 +260,38 @@ async function build(
   const storage = await openLmdb({ dir: workshop, isUnfinished: true });
   try {
     const building = new Building(storage, sha256);
-    let bytes = 0;
+    let spaces: SpacesBuilding | undefined;
+    let [bytes, pieceCount] = [0, 0];
+    const isDue = (): boolean => ++pieceCount % COMMIT_PIECES === 0 || storage.pendingBytes >= COMMIT_BYTES;
     for (const file of files) {
-      const counted = counting(chunksOf(file), (count) => (bytes += count));
-      for await (const piece of readBackup(counted, file)) {
-        building.take(file, piece);
+      const commit = async (): Promise<void> => {
         // Backpressure: without waiting for the disk, the whole backup would pile up in memory.
         await storage.commit();
         signal?.throwIfAborted();
-        onProgress?.({ file, records: building.records, bytes, bytesTotal });
+        onProgress?.({ file, records: building.records + (spaces?.records ?? 0), bytes, bytesTotal });
+      };
+      let isInSpaces = false;
+      const counted = counting(chunksOf(file), (count) => (bytes += count));
+      for await (const piece of readBackup(counted, file)) {
+        (isInSpaces && spaces !== undefined ? spaces : building).take(file, piece);
+        if (piece.type === 'header') {
+          if (keepId && piece.header.spaces?.scope === 'space')
+            throw invalid('keepId', `${file} holds only one space, so it cannot replace a node. Omit keepId.`);
+          if (piece.header.spaces !== undefined)
+            spaces ??= new (await import('./spaces-restore.ts')).SpacesBuilding(storage, sha256, part);
+          for (const _ of spaces?.begin(piece.header) ?? []) if (isDue()) await commit();
+        }
+        if (!isInSpaces || piece.type === 'last' || isDue()) await commit();
+        isInSpaces ||= piece.type === 'end';
       }
     }
+    const described = building.spaces;
+    if (part !== undefined && described === undefined)
+      throw invalid('part', 'The backup has no spaces to share out. Omit the option part.');
     const restored = building.finish(keepId ? building.node : hex(randomBytes(16)));
     await storage.commit();
-    return restored;
+    if (spaces === undefined || described === undefined) return restored;
+    return { ...restored, spaces: { ...withoutSums(described), count: spaces.count, deleted: spaces.deleted } };
   } finally {
     await storage.close();
   }
@@ -232,29 +307,29 @@ async function* counting(
   }
 }
 
-/** A store under construction. */
+/** The default space and the identity of a store under construction. */
 export class Building {
   readonly #store: OrderedStore;
-  readonly #engine: Engine;
-  readonly #sum: Fingerprint;
+  readonly #refill: Refill;
   /** The headers of the current backup and the previous one. */
   #header: BackupHeader | null = null;
   #before: BackupHeader | null = null;
-  #dots = 0;
-  /** The store's fingerprint, according to the last file read. */
-  #fingerprint = '';
   records = 0;
 
   /** `store` must be empty. */
   constructor(store: OrderedStore, hash: (bytes: Uint8Array) => Uint8Array) {
     this.#store = store;
-    this.#engine = new Engine(store);
-    this.#sum = new Fingerprint(hash);
+    this.#refill = new Refill(store, hash);
   }
 
   /** The node that was backed up. */
   get node(): string {
     return this.#header?.node ?? '';
+  }
+
+  /** According to the last file read. */
+  get spaces(): HeaderSpaces | undefined {
+    return this.#header?.spaces;
   }
 
   /**
@@ -268,66 +343,33 @@ export class Building {
         this.#header = piece.header;
         return;
       case 'records':
-        for (const { path, entries, causalContext } of piece.records) this.#put(path, { entries, causalContext });
+        this.#refill.add(piece.records);
         this.records += piece.records.length;
         return;
       case 'alive':
-        if (this.#before !== null) this.#removeDead(piece.alive, this.#before);
+        if (this.#before !== null) this.#refill.removeDead(piece.alive, this.#before.clock);
         return;
       case 'end':
-        return this.#check(file, piece.end);
+        return this.#refill.check(file, piece.end, this.#before === null);
+      case 'space':
+      case 'last':
+        throw new HearsayError('BackupBroken', `${file} has its pieces out of order. Use another backup.`, { file });
     }
-  }
-
-  #put(path: Path, row: Row): void {
-    const before = this.#engine.read(path);
-    this.#engine.restore(path, row);
-    this.#sum.change(path, before, row);
-    this.#dots += row.entries.length - before.entries.length;
-  }
-
-  /** Removes the dots in the piece's range that the previous backup had seen and that the store has dropped since. */
-  #removeDead(alive: Alive, { clock }: BackupHeader): void {
-    const dead = scopeOf(alive, clock).minus(alive.held);
-    while (!dead.isEmpty) {
-      for (const { actor, n, path } of this.#engine.walk(dead, 256)) {
-        const { entries, causalContext } = this.#engine.read(path);
-        this.#put(path, { entries: entries.filter((entry) => entry.n !== n || entry.actor !== actor), causalContext });
-      }
-    }
-  }
-
-  /** Each piece has passed its checksum. This checks that together they match the original store. */
-  #check(file: string, { dots, fingerprint }: BackupEnd): void {
-    const isFull = this.#before === null;
-    this.#fingerprint = fingerprint;
-    if (dots === this.#dots && (!isFull || fingerprint === hex(this.#sum.bytes()))) return;
-    const text = `The contents of ${file} do not match the store that was backed up. Make a new full backup and restore that.`;
-    throw new HearsayError('BackupBroken', text, { file, dots, found: this.#dots });
   }
 
   /** Writes the clock, fingerprint and identity, last and in one batch. `node` is the id of the restored node. */
   finish(node: string): Restored {
     const header = this.#header as BackupHeader;
     const { cluster, interests, role, name, createdMs, holding = [], disowned } = header;
-    this.#engine.complete(header.clock);
-    this.#engine.raiseWatermarks(header.floors);
-    this.#engine.closeBatch();
-    const bases = new ClockBases(this.#engine);
-    bases.adopt(Buffer.from(header.bases ?? '', 'base64url'), new Clock());
-    bases.save();
-    const removals = new RemovalNotes(this.#engine);
-    for (const note of header.removals ?? []) removals.add(decodeNote(Buffer.from(note, 'base64url')));
-    // ⚑ backup-true: store the original fingerprint, not one computed from these records. If an incremental backup
-    // holds a corrupt value, verify and the consistency guard then detect it in the restored store too.
-    this.#store.put('k\0\0', unhex(this.#fingerprint));
+    this.#refill.finish(header);
     // Only a member is marked as returning. A leaf vouches only for its own events anyway.
     saveIdentity(this.#store, { node, cluster, interests, role, disowned }, role === 'member');
     for (const [i, key] of HOLDING_KEYS.entries())
       if (holding[i]) this.#store.put(key, Buffer.from(holding[i], 'base64url'));
     unpackView(header.agreement ?? '', this.#store);
     const of = { node: header.node, name };
-    const restored = { node, cluster, role, of, createdMs, dots: this.#dots, fingerprint: this.#fingerprint };
+    const { dots, fingerprint } = this.#refill;
+    const restored = { node, cluster, role, of, createdMs, dots, fingerprint };
     return header.agreement === undefined ? restored : { ...restored, hasAgreementView: true };
   }
 }
@@ -338,7 +380,7 @@ function refuseOther(file: string, header: BackupHeader, before: BackupHeader | 
     const text = `${file} is a backup of a different node than the files before it.`;
     throw new HearsayError('BackupForeign', text, { file, node: header.node, before: before.node });
   }
-  if (before !== null && header.since === before.id) return;
+  if (before !== null && header.since === before.id && isSameScope(header.spaces, before.spaces)) return;
   const text =
     before === null
       ? `${file} is an incremental backup. List the full backup first, then its incremental backups.`

@@ -27,6 +27,8 @@ export interface Lost {
   readonly isAtLeast: boolean;
   /** The keys of lost user records, at most 1,000. */
   readonly keys: readonly string[];
+  /** The spaces that have lost records, at most 1,000. `records` includes theirs. Absent if the spaces were intact. */
+  readonly spaces?: readonly string[];
   /** True if the node's identity was lost. The node then starts with a new id. */
   readonly isIdentityLost: boolean;
 }

@@ -383,6 +383,8 @@ export interface VerifyFinding extends Partial<RecordPlace> {
   readonly what: string;
   /** A human-readable explanation. */
   readonly means: string;
+  /** The space concerned. Absent for the default space. */
+  readonly space?: string;
   /** The dot concerned, as `actor:n`. */
   readonly dot?: string;
   /** The raw path in hexadecimal, if the key cannot be decoded. */
@@ -398,6 +400,8 @@ export interface VerifyReport {
   readonly ghosts: number;
   /** The total size of paths and values. */
   readonly bytes: number;
+  /** The number of spaces checked, if the store has any. The totals include them, but the fingerprints do not. */
+  readonly spaces?: number;
   /** The fingerprint computed from the records, 32 hexadecimal digits. It should equal `storedFingerprint`. */
   readonly fingerprint: string;
   readonly storedFingerprint: string | null;

@@ -33,7 +33,7 @@ import type { Key, OrderedStore } from '../../crdts/store.ts';
 import { endOfKeys } from '../../crdts/stored-map.ts';
 import { Fingerprint } from '../repair/fingerprint.ts';
 import { IDENTITY_KEY } from '../cluster/identity.ts';
-import { KEY_SPACES } from '../sync/key-spaces.ts';
+import { COPY_NAME_KEY, KEY_SPACES, SPACES_KINDS } from '../sync/key-spaces.ts';
 import type { VerifyFinding, VerifyProgress, VerifyReport } from './reports.ts';
 import { placeOf } from './place.ts';
 
@@ -60,6 +60,12 @@ export const MEANINGS = {
   'key-unknown': 'an entry is outside all known key spaces',
   'fingerprint-differs':
     'the records do not match the stored fingerprint; a value has changed, or a record is missing along with its index entries',
+  'directory-corrupt':
+    'an entry of the directory of spaces is corrupt or missing, so members may not see that they differ',
+  'holders-corrupt': 'a holder list or the settings of spaces are corrupt; peers resend them',
+  'digest-differs': "the space's directory row does not match its copy, so members may not see that they differ",
+  'copy-unreadable': "the clocks of the space's copy cannot be decoded, so it cannot be loaded",
+  'copy-orphaned': 'a copy of a space has no directory row, so this node treats the space as absent',
 } as const;
 
 export type Wrong = keyof typeof MEANINGS;
@@ -69,6 +75,10 @@ export interface Finding {
   /** The record's path, the key of an unknown entry, or null for a finding about the whole store. */
   readonly path: Path | null;
   readonly dot?: Dot;
+  /** Absent for the default space. */
+  readonly space?: string | undefined;
+  /** The entry of the directory of spaces that is wrong. */
+  readonly storageKey?: Key;
 }
 
 export interface Verified {
@@ -84,7 +94,14 @@ export interface Verified {
   /** The first `FINDINGS_MAX` findings. */
   readonly findings: readonly Finding[];
   readonly counts: Readonly<Partial<Record<Wrong, number>>>;
+  /** The number of copies of spaces. The totals include them. Absent if the store has no spaces. */
+  readonly spaces?: number;
 }
+
+export const NOTHING_VERIFIED: Verified = {
+  ...{ records: 0, dots: 0, ghosts: 0, bytes: 0, findings: [], counts: {} },
+  ...{ fingerprint: new Uint8Array(16), storedFingerprint: null },
+};
 
 /** The maximum number of findings listed individually. All are counted. */
 export const FINDINGS_MAX = 1_000;
@@ -111,14 +128,17 @@ export function* verify(
 
 /** Converts the findings into the public report. */
 export function reportOf(verified: Verified): VerifyReport {
-  const { records, dots, ghosts, bytes, fingerprint, storedFingerprint, findings, counts } = verified;
+  const { records, dots, ghosts, bytes, fingerprint, storedFingerprint, findings, counts, spaces } = verified;
   return {
     isGood: findings.length === 0,
     ...{ records, dots, ghosts, bytes, counts },
+    ...(spaces !== undefined && { spaces }),
     fingerprint: hex(fingerprint),
     storedFingerprint: storedFingerprint === null ? null : hex(storedFingerprint),
-    findings: findings.map(({ what, path, dot }) => ({
+    findings: findings.map(({ what, path, dot, space, storageKey }) => ({
       what,
+      ...(space !== undefined && { space }),
+      ...(storageKey !== undefined && { bytes: hex(fromByteString(storageKey)) }),
       ...(path !== null && whereIs(path)),
       ...(dot !== undefined && { dot: formatDot(dot.actor, dot.n) }),
       means: MEANINGS[what],
@@ -335,11 +355,14 @@ class Verification {
 
   *#findUnknown(): Generator<VerifyProgress> {
     const { [IDENTITY_KEY.charAt(0)]: _, ...ofShards } = KEY_SPACES;
-    const known = Object.keys(ofShards).toSorted().map(this.#space);
+    // src/spaces/verify.ts checks the keys of spaces.
+    const known = Object.keys(ofShards)
+      .toSorted()
+      .map((letter) => (SPACES_KINDS.includes(letter) ? letter : this.#space(letter)));
     let from: Key = '';
     for (const space of [...known, KEYS_END]) {
       for (const [key] of this.#store.range(from, space)) {
-        if (key === IDENTITY_KEY) continue;
+        if (key === IDENTITY_KEY || key === COPY_NAME_KEY) continue;
         this.#entries++;
         this.#found('key-unknown', key);
         if (this.#entries % STEP === 0) yield this.#progress('indexes');

@@ -16,7 +16,7 @@ import type { Context } from './context.ts';
 import type { CopySummary, RunningCopy } from './contract.ts';
 import { CopyStore } from './copy-store.ts';
 import { type Directory, NO_WORK, type Row } from './directory.ts';
-import { prefixOfCopy } from './keys.ts';
+import { prefixOfCopy, TIME_MS_MAX } from './keys.ts';
 import type { Lists, Slot } from './lists.ts';
 import type { Owners } from './owners.ts';
 import type { PeerChannel } from './peer.ts';
@@ -24,8 +24,6 @@ import type { Peers } from './peers.ts';
 
 /** The delay before a refused channel is opened again doubles up to this many times. */
 const DOUBLINGS_MAX = 5;
-/** The latest time that fits a key. */
-const TIME_MS_MAX = 2 ** 48 - 1;
 
 export interface CopyContext {
   readonly context: Context;
@@ -65,6 +63,8 @@ export class Copy {
   /** When a message, a change or a caller last used it. */
   movedMs: number;
   isEnded = false;
+  /** Another member has opened a channel to it, and may count on it. */
+  hasAccepted = false;
   readonly #parts: CopyContext;
   readonly #store: CopyStore;
   readonly #channels = new Map<PeerChannel, Attached>();
@@ -114,7 +114,7 @@ export class Copy {
     const { context, directory, run } = this.#parts;
     const { name, row: before } = this;
     if (state !== null || before !== undefined) {
-      const copy = before?.copy ?? directory.newCopy();
+      const copy = before?.copy ?? directory.newCopy(name);
       const digest = directory.digestOf(name, state);
       const isChanged = digest !== before?.digest;
       const work = workMs === null ? NO_WORK : this.#workAt(Math.min(Math.ceil(workMs), TIME_MS_MAX), isChanged);
@@ -199,6 +199,7 @@ export class Copy {
   /** Takes a channel that a member has opened under the same holder list. */
   accept(channel: PeerChannel, kind: ChannelKind): void {
     const { context } = this.#parts;
+    this.hasAccepted = true;
     this.#attach(channel, kind, false);
     if (kind === 'pull' || kind === 'offer' || context.now.monoMs < this.#wantedUntilMs) return;
     // The other holders are being woken too. Waiting for those with lower ids avoids two channels per pair.

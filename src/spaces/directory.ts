@@ -6,10 +6,11 @@
  * Sums and copy numbers that are corrupt are recomputed.
  * An erased copy loses its row at once, and its keys in slices. Its number is never used again.
  */
-import { concat, encodeUtf8, type Reader } from '../../crdts/bytes.ts';
+import { concat, decodeUtf8, encodeUtf8, type Reader } from '../../crdts/bytes.ts';
 import { NO_BYTES } from '../../crdts/record.ts';
 import type { Key } from '../../crdts/store.ts';
 import { hashOf, readHash, type RowDigest, ROWS_MAX, SLOTS, writeHash } from '../protocol/spaces.ts';
+import { COPY_NAME_KEY } from '../sync/key-spaces.ts';
 import { checkedBytes, readChecked } from './checked.ts';
 import type { Context } from './context.ts';
 import {
@@ -33,6 +34,7 @@ import {
   keyOfSlotRow,
   legibleName,
   NO_WORK,
+  type Reading,
   type Row,
   Rows,
   written,
@@ -59,6 +61,13 @@ export const readSlotSum = (reader: Reader): SlotSum => ({ sum: readHash(reader)
 /** The digest of a copy with this `CopySummary.state`. The name is included, so that equal copies do not cancel out. */
 export const digestOf = (name: string, state: Uint8Array | null, hash: Context['options']['hash']): bigint =>
   hashOf(hash(concat([encodeUtf8(`${name}\0`), state ?? NO_BYTES])));
+
+/** The name that a copy stores. Undefined if it is corrupt, or the copy is being erased. */
+export function nameOfCopy(store: Reading, copy: number): string | undefined {
+  const key = prefixOfCopy(copy) + COPY_NAME_KEY;
+  const bytes = checkedBytes(key, store.get(key));
+  return bytes === null ? undefined : decodeUtf8(bytes);
+}
 
 export class Directory {
   /** Per slot: the XOR of its rows' digests, and the number of its rows. */
@@ -102,10 +111,15 @@ export class Directory {
     return digestOf(name, state, this.#parts.options.hash);
   }
 
-  newCopy(): number {
+  newCopy(name: string): number {
     const copy = this.#nextCopy();
     this.#putNextCopy(copy + 1);
+    this.nameCopy(copy, name);
     return copy;
+  }
+
+  nameCopy(copy: number, name: string): void {
+    this.#parts.putChecked(prefixOfCopy(copy) + COPY_NAME_KEY, encodeUtf8(name));
   }
 
   /** Without a valid counter, any number is free that is greater than those in the store. */
@@ -147,6 +161,8 @@ export class Directory {
 
   /** Starts deleting the keys of a copy that has no row. */
   eraseCopy(copy: number): void {
+    // Without its name, a repair cannot take a partly deleted copy for one whose row was lost.
+    this.#parts.delete(prefixOfCopy(copy) + COPY_NAME_KEY);
     this.#parts.putChecked(ERASING + keyOfNumber(copy), NO_BYTES);
     this.isErasing = true;
   }
@@ -241,6 +257,7 @@ export class Directory {
       this.#parts.putChecked(keyOfRow(name), encodeRow(row));
       this.#parts.putChecked(keyOfSlotRow(slot, name), encodeSlotRow(row));
       this.#moveDue(keyOfName(name), 0, row.dueMs);
+      if (!row.isDeleted) this.nameCopy(row.copy, name);
     }
     this.repairSum(slot);
   }

@@ -3,6 +3,7 @@
  * checksum (checked.ts), except for `Pu`.
  *
  *     S copy key      a key of the copy with this number (6 bytes), as the default space would store it
+ *     S copy 'mname'  the name of the copy's space, in case its row is lost
  *     D name          the copy's directory row
  *     Pi slot name    the row's copy number and digest
  *     Ps slot         the XOR of the slot's digests, and the number of its rows
@@ -14,7 +15,7 @@
  *     Pu user 0 name  this member has created the space for the user
  */
 import { decodeUtf8, encodeUtf8, fromByteString, toByteString } from '../../crdts/bytes.ts';
-import type { Key } from '../../crdts/store.ts';
+import type { Key, OrderedStore } from '../../crdts/store.ts';
 
 export const COPIES = 'S';
 export const ROWS = 'D';
@@ -30,6 +31,8 @@ export const CREATED = 'Pu';
 /** The width of a copy number or a time. */
 export const NUMBER_BYTES = 6;
 export const SLOT_BYTES = 2;
+/** The latest time that fits a key. */
+export const TIME_MS_MAX = 2 ** 48 - 1;
 
 export function keyOfNumber(value: number, width = NUMBER_BYTES): Key {
   let key = '';
@@ -49,3 +52,11 @@ export function endOf(prefix: Key): Key {
   const kept = prefix.replace(/\xff+$/, '');
   return kept.slice(0, -1) + String.fromCharCode(kept.charCodeAt(kept.length - 1) + 1);
 }
+
+/** Converts a bound of a range in the shared store to a bound among the keys under `prefix`. */
+export const keyInside = (prefix: Key, key: Key): Key =>
+  key < prefix ? '' : key < endOf(prefix) ? key.slice(prefix.length) : '\u0100';
+
+/** Whether spaces are enabled in the store, or were restored into it. */
+export const hasSpaces = (store: Pick<OrderedStore, 'range'>): boolean =>
+  ['P', ROWS, COPIES].some((letter) => [...store.range(letter, endOf(letter), { limit: 1 })].length > 0);

@@ -177,11 +177,16 @@ const BUSY = 'Another member is enabling them, or did not answer. Retry in half 
 const refused = (reason: string, facts: Record<string, unknown> = {}): HearsayError =>
   new HearsayError('SpacesRefused', `Cannot enable spaces. ${reason}`, facts);
 
+const byKey = (a: string, b: string): number => (keyOfName(a) < keyOfName(b) ? -1 : 1);
+
 /** A full page says nothing about later names, so the result ends where the first full page does. */
-function mergePages(pages: readonly (readonly RowDigest[])[]): NamesPage {
-  const byKey = (a: string, b: string): number => (keyOfName(a) < keyOfName(b) ? -1 : 1);
+export function joinPages(pages: readonly (readonly RowDigest[])[]): { rows: RowDigest[]; next: string | null } {
   const [next = null] = pages.flatMap((rows) => rows[ROWS_MAX - 1]?.name ?? []).toSorted(byKey);
-  const rows = pages.flat().filter(({ name }) => next === null || name === next || byKey(name, next) < 0);
+  return { rows: pages.flat().filter(({ name }) => next === null || name === next || byKey(name, next) < 0), next };
+}
+
+function mergePages(pages: readonly (readonly RowDigest[])[]): NamesPage {
+  const { rows, next } = joinPages(pages);
   const names = new Set(rows.map(({ name }) => name));
   for (const { name, isDeleted } of rows) if (isDeleted) names.delete(name);
   return { names: [...names].toSorted(byKey), next };

@@ -13,6 +13,7 @@
 import { HearsayError } from '../../crdts/error.ts';
 import type { Grant } from '../cluster/grants.ts';
 import { checkSpaceName, isSpaceName } from '../cluster/space-name.ts';
+import type { Finding } from '../inspect/verify.ts';
 import { type CopyCount, decodeSpacesMessage, type SpacesMessage } from '../protocol/spaces.ts';
 import type { LinkId, Now } from '../protocol/terms.ts';
 import { unreachable } from '../protocol/unreachable.ts';
@@ -31,7 +32,9 @@ import { type NamesPage, Operations } from './operations.ts';
 import { Owners } from './owners.ts';
 import type { Peer } from './peer.ts';
 import { Peers, REFUSED } from './peers.ts';
+import { type Loan, QuorumReads, type QuorumRows } from './quorum-reads.ts';
 import { type PlacementReport, reportOf, type SlotReport, slotReportOf } from './report.ts';
+import { repairDirectory } from './repair.ts';
 import { Upkeep } from './upkeep.ts';
 
 /** Answers and summaries that may wait for the disk. Beyond it, questions are refused. Each is at most 45 kB. */
@@ -61,6 +64,7 @@ export class Spaces {
   readonly #guests: Guests;
   readonly #upkeep: Upkeep;
   readonly #operations: Operations;
+  readonly #reads: QuorumReads;
 
   constructor(options: SpacesOptions) {
     const context = new Context(options);
@@ -88,6 +92,7 @@ export class Spaces {
     this.#handOver = new HandOver({ ...parts, fetching });
     this.#guests = new Guests({ ...parts, copies });
     this.#upkeep = new Upkeep({ ...parts, copies });
+    this.#reads = new QuorumReads({ ...parts, copies });
     this.#operations = new Operations({ ...parts, copies });
   }
 
@@ -131,6 +136,7 @@ export class Spaces {
       this.#guests,
       this.#upkeep,
       this.#operations,
+      this.#reads,
     ];
     return Math.min(...components.map((component) => component.nextMs()));
   }
@@ -146,6 +152,7 @@ export class Spaces {
     this.#guests.advance();
     this.#upkeep.advance();
     this.#operations.advance();
+    this.#reads.advance();
     this.#copies.advance();
     this.#comparing.advance();
     lists.advance();
@@ -154,6 +161,7 @@ export class Spaces {
   /** Ends all copies with `error`, and drops their uncommitted writes. Make no other call afterwards. */
   end(error: HearsayError): void {
     this.#copies.end(error);
+    this.#reads.end(error);
     this.#parts.peers.deliver();
   }
 
@@ -319,6 +327,22 @@ export class Spaces {
     return this.#parts.peers.to(node)?.open({ type: 'tunnel', header });
   }
 
+  // ---------------------------------------------------------------- backing up the cluster (quorum-reads.ts)
+
+  /** Throws `SpacesOff`. */
+  unreachableSlots(): number[] {
+    this.#checkOn();
+    return this.#reads.unreachableSlots();
+  }
+
+  readRows(slot: number, after: string, timeoutMs: number, now: Now, done: Done<QuorumRows>): void {
+    this.#run(now, () => this.#reads.rows(this.#parts.lists.at(slot), after, now.monoMs + timeoutMs, done));
+  }
+
+  borrow(name: string, timeoutMs: number, now: Now, done: Done<Loan>): void {
+    this.#run(now, () => this.#reads.borrow(name, timeoutMs, done));
+  }
+
   // ---------------------------------------------------------------- leaving
 
   /**
@@ -345,6 +369,11 @@ export class Spaces {
   }
 
   // ---------------------------------------------------------------- inspection
+
+  /** Repairs the findings of a verification that concern the directory, the holder lists or the settings. */
+  repair(findings: readonly Finding[], now: Now): void {
+    this.#run(now, () => repairDirectory({ ...this.#parts, copies: this.#copies }, findings));
+  }
 
   /** The quorums of the space's slot, or null while its holder list is unknown or not yet durable. */
   quorumsOf(name: string): Quorums | null {

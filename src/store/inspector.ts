@@ -31,6 +31,7 @@ import type {
   ThingPage,
   TypedValue,
   VerifyEvent,
+  VerifyProgress,
   VerifyReport,
   WholeOptions,
 } from '../inspect/reports.ts';
@@ -45,9 +46,10 @@ import { pending } from '../inspect/pending.ts';
 import { listElements, listThings, thingsOf, wholeOf } from '../inspect/listing.ts';
 import { LIMIT_DEFAULT, LIMIT_MAX, prefixOf, ValueBudget, VALUES_BYTES } from '../inspect/place.ts';
 import type { Subject } from '../inspect/subject.ts';
+import { hasSpaces } from '../spaces/keys.ts';
 import type { Snapshot } from '../storage/contract.ts';
 import { topology, type Topology } from '../inspect/topology.ts';
-import { reportOf, type Verified, verify } from '../inspect/verify.ts';
+import { type Finding, reportOf, type Verified, verify } from '../inspect/verify.ts';
 import { fromBase64Url, toBase64Url } from '../system/base64url.ts';
 import type { Quorum } from '../node/quorum.ts';
 import { inTurns, nextTurn } from '../node/turns.ts';
@@ -65,6 +67,8 @@ export interface InspectorHost {
   snapshot(): Promise<Snapshot>;
   /** Has members resend corrupt records. Throws `RepairNeedsPeer`, or `StorageReadOnly` for a read-only store. */
   repair(): void;
+  /** Members only: repairs the findings in spaces. Returns why some cannot be repaired, or null. */
+  repairSpaces?(findings: readonly Finding[], signal: AbortSignal | undefined): Promise<string | null>;
   /** True if some value is known to be corrupt and no member has supplied the correct one yet. */
   isDoubtful(): boolean;
   /** Resolves when this node and every connected member have each other's data. Throws `Timeout`. */
@@ -263,7 +267,7 @@ export class Inspector {
     const isDoubtful = this.#host.isDoubtful();
     if (!repair || (report.isGood && !isDoubtful))
       return yield { event: 'report', data: isDoubtful ? inDoubt(report) : report };
-    const notRepaired = 'file-unreadable' in report.counts ? BELOW_RECORDS : await this.#repair(signal);
+    const notRepaired = 'file-unreadable' in report.counts ? BELOW_RECORDS : await this.#repairAll(found, signal);
     if (notRepaired !== null) return yield { event: 'report', data: { ...report, notRepaired } };
     yield { event: 'repaired', data: report };
     const after = reportOf(yield* this.#verifyOnce(signal));
@@ -273,24 +277,26 @@ export class Inspector {
   async *#verifyOnce(signal: AbortSignal | undefined): AsyncGenerator<VerifyEvent, Verified> {
     const snapshot = await this.#host.snapshot();
     try {
-      const work = verify(snapshot, new Engine(snapshot), this.#host.subject().hash);
-      let toldMs = performance.now();
-      for (let sliceMs = toldMs; ; ) {
-        signal?.throwIfAborted();
-        const step = work.next();
-        if (step.done === true) return step.value;
-        const nowMs = performance.now();
-        if (nowMs - sliceMs < SLICE_MS) continue;
-        if (nowMs - toldMs >= PROGRESS_MS) {
-          yield { event: 'progress', data: step.value };
-          toldMs = nowMs;
-        }
-        await nextTurn();
-        sliceMs = performance.now();
-      }
+      const { hash } = this.#host.subject();
+      const found = yield* withProgress(verify(snapshot, new Engine(snapshot), hash), signal);
+      if ('file-unreadable' in found.counts || !hasSpaces(snapshot)) return found;
+      const [{ verifySpaces }, { StoredSpaces }] = await Promise.all([
+        import('../spaces/verify.ts'),
+        import('../spaces/stored.ts'),
+      ]);
+      return yield* withProgress(verifySpaces(new StoredSpaces(snapshot, hash), found), signal);
     } finally {
       snapshot.close();
     }
+  }
+
+  /** Returns why the repair could not start, or null. */
+  async #repairAll({ findings }: Verified, signal: AbortSignal | undefined): Promise<string | null> {
+    const inSpaces = findings.filter(({ space, storageKey }) => space !== undefined || storageKey !== undefined);
+    if (inSpaces.length === 0 || this.#host.repairSpaces === undefined) return this.#repair(signal);
+    const notRepaired = await this.#host.repairSpaces(inSpaces, signal);
+    const isAll = inSpaces.length === findings.length && !this.#host.isDoubtful();
+    return (isAll ? null : await this.#repair(signal)) ?? notRepaired;
   }
 
   /** Returns why the repair could not start, or null once members have resent their data or the time is up. */
@@ -335,6 +341,27 @@ export class Inspector {
     const result = await inTurns(work, signal);
     // Wait until everything that was read is durable.
     return this.#host.batchClosed(() => result);
+  }
+}
+
+/** Runs a verification in slices, and reports its progress at intervals. */
+async function* withProgress(
+  work: Generator<VerifyProgress, Verified>,
+  signal: AbortSignal | undefined,
+): AsyncGenerator<VerifyEvent, Verified> {
+  let toldMs = performance.now();
+  for (let sliceMs = toldMs; ; ) {
+    signal?.throwIfAborted();
+    const step = work.next();
+    if (step.done === true) return step.value;
+    const nowMs = performance.now();
+    if (nowMs - sliceMs < SLICE_MS) continue;
+    if (nowMs - toldMs >= PROGRESS_MS) {
+      yield { event: 'progress', data: step.value };
+      toldMs = nowMs;
+    }
+    await nextTurn();
+    sliceMs = performance.now();
   }
 }
 

@@ -26,6 +26,8 @@ import { decodeSince } from '../backup/format.ts';
 import type { Snapshot, Storage } from '../storage/contract.ts';
 import { openLmdb } from '../storage/lmdb/lmdb.ts';
 import { Inspector } from './inspector.ts';
+import { ReadOnlySpaces } from './read-only-spaces.ts';
+import type { SpacesOperator } from '../http/api-spaces.ts';
 import { refusingOperator } from './node-agreement.ts';
 import { sha256 } from '../system/hash.ts';
 import { now } from '../node/node.ts';
@@ -69,6 +71,14 @@ const NO_PEERS: PeersStatus = {
   swarmConnections: null,
 };
 
+/** One space of a read-only store. */
+interface InSpace {
+  readonly name: string;
+  readonly snapshot: Snapshot;
+  /** The snapshot of the whole store. */
+  readonly member: Snapshot;
+}
+
 /** Supports the same reads as `Store`. Any operation that writes or needs a peer throws `StorageReadOnly`. */
 export class ReadOnlyStore extends Handles<never> {
   /** `status` reports the saved view of the agreement table. The other calls throw `StorageReadOnly`. */
@@ -83,21 +93,32 @@ export class ReadOnlyStore extends Handles<never> {
   readonly #snapshot: Snapshot;
   readonly #replica: Replica;
   readonly #inspector: Inspector;
-  readonly #api = createApi(this);
+  readonly #spaces: ReadOnlySpaces;
+  readonly #inSpace: InSpace | undefined;
+  readonly #api = createApi(this, { spaces: () => this.#spaces });
 
-  /** Internal: use `openReadOnly`. Takes ownership of `storage` unless it throws. */
-  constructor(dir: string, storage: Storage) {
-    const snapshot = named(storage.snapshot());
+  /** Internal: use `openReadOnly`. Takes ownership of `storage` unless it throws, or `inSpace` is given. */
+  constructor(dir: string, storage: Storage, inSpace?: InSpace) {
+    const snapshot = inSpace?.snapshot ?? named(storage.snapshot());
     const replica = replicaOver(dir, snapshot);
     super(new ReadingHost(dir, replica));
     this.#dir = dir;
     this.#storage = storage;
     this.#snapshot = snapshot;
     this.#replica = replica;
+    this.#inSpace = inSpace;
+    this.#spaces = new ReadOnlySpaces({
+      dir,
+      snapshot,
+      open: (name) => this.space(name),
+      refuse: () => {
+        throw refusal(dir);
+      },
+    });
     this.#inspector = new Inspector({
       subject: () => ({ ...replica.subject(now()), told: null }),
       batchClosed: async (read) => read(),
-      snapshot: async () => storage.snapshot(),
+      snapshot: async () => inSpace?.snapshot ?? storage.snapshot(),
       repair: () => {
         throw refusal(dir);
       },
@@ -134,10 +155,24 @@ export class ReadOnlyStore extends Handles<never> {
     return this.#inspector;
   }
 
+  /** `list` lists only the spaces that this directory has copies of. */
+  get spaces(): Pick<SpacesOperator, 'copies' | 'list'> {
+    return this.#spaces;
+  }
+
+  /**
+   * Returns a view of this directory's copy of a space, from the same snapshot. It needs no closing, and ends with this
+   * store. Throws `InvalidSpace`, `SpaceDeleted`, or `StorageMissing` if the directory has no copy.
+   */
+  async space(name: string): Promise<ReadOnlyStore> {
+    const snapshot = this.#spaces.snapshotOf(name);
+    return new ReadOnlyStore(this.#dir, this.#storage, { name, snapshot, member: this.#snapshot });
+  }
+
   /** Backs up the snapshot. See `Store.backup`. */
   async *backup({ since, signal }: BackupOptions = {}): AsyncGenerator<Uint8Array, void> {
     const earlier = since === undefined ? null : decodeSince(since);
-    yield* backupOf(this.#snapshot, earlier, signal);
+    yield* backupOf(this.#inSpace?.member ?? this.#snapshot, earlier, signal, this.#inSpace?.name);
   }
 
   /** Exports the snapshot. See `Store.export`. */
@@ -215,6 +250,7 @@ export class ReadOnlyStore extends Handles<never> {
 
   /** Releases the directory. Later reads throw `StorageClosed`. Idempotent. */
   async close(): Promise<void> {
+    if (this.#inSpace !== undefined) return;
     this.#snapshot.close();
     await this.#storage.close();
   }

@@ -21,7 +21,7 @@ export const KEY_SPACES: Readonly<Record<string, string>> = {
   c: 'the clock',
   f: 'the GC watermarks',
   k: 'the fingerprint, and its deficit while a value is corrupt',
-  m: 'the node identity, shared by all shards',
+  m: 'the node identity, and the name of a copy of a space',
   a: 'the index of the membership table, in a cluster with many nodes',
   p: 'bulk removals in progress',
   v: 'the view of the agreement table',
@@ -31,3 +31,9 @@ export const KEY_SPACES: Readonly<Record<string, string>> = {
   D: 'the directory of spaces',
   P: "the directory's indexes, the holder lists, and the settings of spaces",
 };
+
+/** The kinds that hold spaces (src/spaces/keys.ts). Their keys have no shard number. */
+export const SPACES_KINDS: readonly string[] = ['D', 'P', 'S'];
+
+/** In a member's copy of a space: the name of that space. */
+export const COPY_NAME_KEY = 'mname';

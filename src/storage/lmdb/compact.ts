@@ -39,7 +39,7 @@ export interface Gap {
   readonly end: Key;
 }
 
-export type Settle = (store: Storage, gaps: readonly Gap[]) => void;
+export type Settle = (store: Storage, gaps: readonly Gap[]) => Promise<void> | void;
 
 /**
  * Compacts the store in `dir`. If `settle` is null, a corrupt file is rejected. Otherwise the readable data is
@@ -122,7 +122,7 @@ async function salvage(dir: string, workshop: string, settle: Settle): Promise<v
     }
     if (from.isLogCorrupt) gaps.push({ start: '', end: KEYS_END });
     await to.commit();
-    settle(to, gaps);
+    await settle(to, gaps);
   } finally {
     await to.close();
     await from.close();
