@@ -15,7 +15,8 @@ import type { Loan, QuorumRow, QuorumRows } from '../spaces/quorum-reads.ts';
 import { StoredSpaces } from '../spaces/stored.ts';
 import type { Snapshot } from '../storage/contract.ts';
 import { sha256 } from '../system/hash.ts';
-import { piecesOf, Streaming } from './backup.ts';
+import { Streaming } from './backup.ts';
+import { piecesOf } from './pieces.ts';
 import type { BackupPiece } from './format.ts';
 import { deletionPiece, piecesOfRow } from './spaces-backup.ts';
 

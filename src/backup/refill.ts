@@ -9,7 +9,7 @@ import { hex, unhex } from '../protocol/terms.ts';
 import { Fingerprint } from '../repair/fingerprint.ts';
 import { decodeNote, RemovalNotes } from '../replica/removal-notes.ts';
 import { ClockBases } from '../sync/clock-bases.ts';
-import { scopeOf } from './backup.ts';
+import { scopeOf } from './pieces.ts';
 import type { Alive, BackupClocks, BackupEnd } from './format.ts';
 
 export class Refill {

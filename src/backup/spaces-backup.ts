@@ -11,7 +11,7 @@ import { savedIdentity, saveIdentity } from '../cluster/identity.ts';
 import { spaceDeleted } from '../cluster/space-name.ts';
 import type { Row } from '../spaces/rows.ts';
 import { type Hash, StoredSpaces } from '../spaces/stored.ts';
-import { clocksOf, contentsOf, piecesOf } from './backup.ts';
+import { clocksOf, contentsOf, piecesOf } from './pieces.ts';
 import type { BackupPiece, BackupSince } from './format.ts';
 import { SpaceSums } from './space-sums.ts';
 

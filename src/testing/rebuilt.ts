@@ -6,7 +6,7 @@
 import { MemoryStore } from '../../crdts/memory.ts';
 import type { OrderedStore } from '../../crdts/store.ts';
 import type { HearsayError } from '../../crdts/error.ts';
-import { piecesOf } from '../backup/backup.ts';
+import { piecesOf } from '../backup/pieces.ts';
 import type { BackupSince } from '../backup/format.ts';
 import { IDENTITY_KEY, savedIdentity } from '../cluster/identity.ts';
 import { Building } from '../backup/restore.ts';

@@ -10,7 +10,7 @@ import { Engine } from '../../crdts/engine.ts';
 import type { Row } from '../../crdts/record.ts';
 import type { OrderedStore } from '../../crdts/store.ts';
 import { encodeValue } from '../../crdts/types/register.ts';
-import { piecesOf } from '../../src/backup/backup.ts';
+import { piecesOf } from '../../src/backup/pieces.ts';
 import { type BackupPiece, type BackupSince, BackupWriter, readBackup } from '../../src/backup/format.ts';
 import { backupSince, openReadOnly, restore, type Restored, type Store } from '../../src/index.ts';
 import { verify } from '../../src/inspect/verify.ts';
@@ -337,7 +337,7 @@ describe('[BACKUP] files', () => {
     }
     await attempt(Buffer.concat([bytes, Buffer.from('x')]));
     expect(codes).toEqual(new Set(['BackupBroken', 'BackupForeign']));
-    writeFileSync(file, 'hearsay backup 2\n');
+    writeFileSync(file, 'hearsay backup 3\n');
     expect(await codeRejected(restore({ dir: to, files: [file] }))).toBe('FormatTooNew');
     expect(await codeRejected(restore({ dir: to, files: [join(dir, 'none')] }))).toBe('FileUnreadable');
     expect(await codeRejected(backupSince(join(dir, 'none')))).toBe('FileUnreadable');

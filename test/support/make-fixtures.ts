@@ -26,7 +26,7 @@ import { NO_BYTES, type SentRecord, writeRecords } from '../../crdts/record.ts';
 import { addToCounter, resetCounter } from '../../crdts/types/counter.ts';
 import { setRegister } from '../../crdts/types/register.ts';
 import type { Value } from '../../crdts/value.ts';
-import { piecesOf } from '../../src/backup/backup.ts';
+import { piecesOf } from '../../src/backup/pieces.ts';
 import type { Grant } from '../../src/cluster/grants.ts';
 import { hostOf, SERVICE_NAME, textOf, readPacket } from '../../src/discovery/dns-sd.ts';
 import { type BackupSince, BackupWriter } from '../../src/backup/format.ts';

@@ -477,7 +477,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     rule: 'backup-alive',
     without: 'an incremental one tells what is still there',
-    patches: [patch('src/backup/backup.ts', '    yield* alive(engine, since.clock, tally);\n', '')],
+    patches: [patch('src/backup/pieces.ts', '    yield* alive(engine, since.clock, tally);\n', '')],
     profile: 'backups',
   },
   {
