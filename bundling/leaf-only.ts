@@ -62,8 +62,8 @@ const UNDEFINED: ByFile = {
 const NEVER_CALLED: ByFile = {
   'group-commit.ts': ['follow'],
   'guard.ts': ['buckets'],
-  'link.ts': ['asked', 'answered'],
   'mesh.ts': ['accepted'],
+  'send-queue.ts': ['asked', 'answered'],
   'sender.ts': ['copy'],
   'tokens.ts': ['note'],
 };

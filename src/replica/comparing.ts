@@ -26,7 +26,8 @@ import { HearsayError } from '../../crdts/error.ts';
 import { digestOf, entriesFor, isInBuckets, SKETCH_CELLS_MAX, sketchFor } from '../repair/digest.ts';
 import type { Core, Now } from '../sync/core.ts';
 import { checkAhead, checkGaps, readClock, readWholeClock } from '../sync/leaf-clocks.ts';
-import { decodeClock, encodeClock, type Link } from '../sync/link.ts';
+import type { Link } from '../sync/link.ts';
+import { decodeClock, encodeClock } from '../sync/wire-clock.ts';
 import { isLeaf } from './leaves.ts';
 import type { Reach } from './reach.ts';
 

@@ -125,8 +125,8 @@ export class Contents {
   tick({ link, sender, receiver }: Peer, { monoMs }: Now): void {
     const { pace, random } = this.#core;
     if (monoMs < link.checkMs) return;
-    link.checkMs = monoMs + jittered(pace.checkMs, 0.2, random) * (link.restUntilMs === null ? 1 : RESTING_CHECKS);
-    if (link.unadvertised.isEmpty && sender.isIdle && link.isQueueEmpty) this.sayCheck(link, receiver.hasRound);
+    link.checkMs = monoMs + jittered(pace.checkMs, 0.2, random) * (link.heartbeat.isResting ? RESTING_CHECKS : 1);
+    if (link.unadvertised.isEmpty && sender.isIdle && link.queue.isEmpty) this.sayCheck(link, receiver.hasRound);
   }
 
   sayCheck(link: Link, hasRound: boolean): void {

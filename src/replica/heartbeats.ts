@@ -43,38 +43,37 @@ export class Heartbeats {
   }
 
   /** The time at which the link is closed unless the peer is heard. */
-  silentMs({ heardMs, peerRestMs, pingedMs }: Link): number {
-    const dueMs = pingedMs > heardMs ? Math.min(pingedMs, heardMs + peerRestMs) : heardMs + peerRestMs;
-    return dueMs + this.#core.pace.silenceMs;
+  silentMs({ heartbeat, heardMs }: Link): number {
+    return heartbeat.expectedMs(heardMs) + this.#core.pace.silenceMs;
   }
 
   #isBusy({ link, sender, receiver }: Peer, nowMs: number): boolean {
-    if (!link.isReady || nowMs < link.hurriedUntilMs || !link.isQueueEmpty || !sender.isIdle || receiver.hasRound)
+    if (!link.isReady || link.heartbeat.isHurried(nowMs) || !link.queue.isEmpty || !sender.isIdle || receiver.hasRound)
       return true;
     return this.#core.role === 'leaf' && (this.#parts.isWaiting() || !link.peer.ahead.isEmpty);
   }
 
   /** Ends a rest once the link has been busy for a heartbeat interval. A write that is acknowledged sooner costs none. */
   advance(peer: Peer, nowMs: number): void {
-    const { link } = peer;
-    if (link.restUntilMs === null) return;
-    link.beatMs = this.#isBusy(peer, nowMs) ? Math.min(link.beatMs, nowMs + this.#intervalMs) : link.restUntilMs;
+    const { heartbeat } = peer.link;
+    if (!heartbeat.isResting) return;
+    if (this.#isBusy(peer, nowMs)) heartbeat.interruptRest(nowMs + this.#intervalMs);
+    else heartbeat.resumeRest();
   }
 
   /** Sends a heartbeat if one is due. */
   tick(peer: Peer, now: Now): void {
     // Wait until the hello is sent, because a heartbeat would overtake it while it waits for the disk.
-    if (now.monoMs >= peer.link.beatMs && peer.link.bytesSent > 0) this.#beat(peer, now);
+    if (now.monoMs >= peer.link.heartbeat.dueMs && peer.link.queue.bytesSent > 0) this.#beat(peer, now);
   }
 
   #beat(peer: Peer, { monoMs, wallMs }: Now): void {
     const { link } = peer;
     const { detector, engine, random, role } = this.#core;
     const restMs = Math.ceil(Math.min(REST_MS_MAX, REST_HEARTBEATS * this.#intervalMs));
-    const isResting = link.mayRest && restMs > this.#intervalMs && !this.#isBusy(peer, monoMs);
-    link.beatMs = monoMs + (isResting ? restMs * (1 - random() / 5) : heartbeatDelayMs(detector, random()));
-    link.restUntilMs = isResting ? link.beatMs : null;
-    if (!isResting && link.pingedMs <= link.heardMs) link.pingedMs = monoMs;
+    const isResting = link.heartbeat.mayRest && restMs > this.#intervalMs && !this.#isBusy(peer, monoMs);
+    const delayMs = isResting ? restMs * (1 - random() / 5) : heartbeatDelayMs(detector, random());
+    link.heartbeat.sent(isResting, delayMs, link.heardMs, monoMs);
     link.beat(wallMs, link.info?.role === 'member' ? this.#parts.suspects() : [], isResting ? restMs : 0);
     // Causal context is pruned only when the clock grows.
     if (role === 'leaf' && (this.#parts.isWaiting() || (isResting && engine.hasCausalContext))) this.askForClock(link);
@@ -83,14 +82,15 @@ export class Heartbeats {
   /** Asks a member to keep this leaf's clock up to date for the next few heartbeats (parking.ts). */
   askForClock(link: Link): void {
     const { shard } = this.#core.engine;
-    if (link.isReady && link.mayRest) link.say({ type: 'told', shard, told: new Uint8Array(0) }, this.#core.batch());
+    if (link.isReady && link.heartbeat.mayRest)
+      link.say({ type: 'told', shard, told: new Uint8Array(0) }, this.#core.batch());
   }
 
   /** Handles the peer's heartbeat. */
   heard(peer: Peer, { restMs = 0 }: Beat, now: Now): void {
     const { link } = peer;
-    if (!link.mayRest) return;
-    link.peerRestMs = Math.min(restMs, PEER_REST_MS_MAX);
-    if (restMs === 0 && link.restUntilMs !== null) this.#beat(peer, now);
+    if (!link.heartbeat.mayRest) return;
+    link.heartbeat.received(Math.min(restMs, PEER_REST_MS_MAX));
+    if (restMs === 0 && link.heartbeat.isResting) this.#beat(peer, now);
   }
 }

@@ -63,10 +63,8 @@ export class Leaves {
    * store. They all then get frequent heartbeats, which show that.
    */
   met(link: Link, others: readonly Link[], nowMs: number): void {
-    for (const other of others) {
-      link.hurriedUntilMs = nowMs + this.#parts.core.pace.silenceMs;
-      other.hurriedUntilMs = link.hurriedUntilMs;
-    }
+    if (others.length === 0) return;
+    for (const { heartbeat } of [link, ...others]) heartbeat.hurry(nowMs + this.#parts.core.pace.silenceMs);
   }
 
   #isRevoked({ rights }: Link): boolean {

@@ -53,7 +53,7 @@ export class LinkTimers {
     if (dueMs >= heartbeats.silentMs(link)) return hangUp(link, 'Silence', 'The peer was silent for too long.');
     if (!link.isReady && dueMs >= link.readyByMs(core.pace.silenceMs))
       return hangUp(link, 'Silence', 'The peer did not compare clocks in time.');
-    if (now.monoMs < link.hurriedUntilMs) heartbeats.advance(peer, now.monoMs);
+    if (link.heartbeat.isHurried(now.monoMs)) heartbeats.advance(peer, now.monoMs);
     heartbeats.tick(peer, now);
     if (!link.isReady || link.parking !== null) return;
     if (this.#mayAdvertise(link, now)) comparing.tick(link, now);
@@ -72,7 +72,7 @@ export class LinkTimers {
     let next = parking?.nextMs() ?? Number.POSITIVE_INFINITY;
     if (isCrowded || this.isAdvanceDue) next = Math.min(next, this.#tickedMs + CROWD_TICK_MS);
     for (const { link, sender } of isCrowded ? Array.from(members, ({ id }) => links.get(id) as Peer) : awake) {
-      next = Math.min(next, link.bytesSent > 0 ? link.beatMs : next, heartbeats.silentMs(link));
+      next = Math.min(next, link.queue.bytesSent > 0 ? link.heartbeat.dueMs : next, heartbeats.silentMs(link));
       if (!isSilent) next = Math.min(next, holding.isMute(link, now) ? holding.muteUntilMs(link) : sender.nextMs());
       if (!link.isReady) continue;
       next = Math.min(next, link.checkMs, this.#mayAdvertise(link, now) ? comparing.nextMs(link) : next);

@@ -61,6 +61,8 @@ export class Liveness {
   #detector: FailureDetector | null;
   #self: string;
   #acquaintances = new Map<string, Acquaintance>();
+  /** The links that the detector was notified of. */
+  readonly #met = new WeakSet<Link>();
   #isTableChanged = true;
 
   constructor(parts: LivenessParts) {
@@ -121,9 +123,9 @@ export class Liveness {
 
   /** Takes effect once per link. A link may become ready before its node is in the table, so this is retried. */
   #meet(link: Link, now: Now): void {
-    const known = link.info === null || link.isMet ? undefined : this.#acquaintances.get(link.info.node);
+    const known = link.info === null || this.#met.has(link) ? undefined : this.#acquaintances.get(link.info.node);
     if (known === undefined || link.info === null) return;
-    link.isMet = true;
+    this.#met.add(link);
     const { node, nonce } = link.info;
     if (this.#core.role === 'member') this.#detector?.watch(node, now.monoMs);
     this.#detector?.reconnected(node, now.monoMs, known.nonce !== null && known.nonce !== nonce);
@@ -157,10 +159,10 @@ export class Liveness {
     if (known !== undefined) known.equalMs = now.monoMs;
   }
 
-  closed({ info, bytesSent, bytesReceived }: Link): void {
+  closed({ info, queue, bytesReceived }: Link): void {
     const known = info === null ? undefined : this.#acquaintances.get(info.node);
     if (known === undefined) return;
-    known.bytesSent += bytesSent;
+    known.bytesSent += queue.bytesSent;
     known.bytesReceived += bytesReceived;
   }
 

@@ -22,6 +22,7 @@ import type { Actor } from '../../crdts/dot.ts';
 import { PATHS_END } from '../../crdts/engine.ts';
 import { HearsayError } from '../../crdts/error.ts';
 import { endOfPrefix, SYSTEM } from '../../crdts/path.ts';
+import type { ClusterWord } from '../cluster/identity.ts';
 import { type Hello, VERSION_MAX, VERSION_MIN } from '../protocol/messages.ts';
 import type { Core, Now } from '../sync/core.ts';
 import type { Link, PeerInfo } from '../sync/link.ts';
@@ -91,6 +92,8 @@ export class Meeting {
   readonly #dialled = new WeakSet<Link>();
   /** Links on which this side says hello only after it has checked the peer's. */
   readonly #expected = new WeakMap<Link, Expected>();
+  /** What this side's hello said about its cluster. */
+  readonly #introductions = new WeakMap<Link, ClusterWord>();
 
   constructor(parts: MeetingParts) {
     this.#parts = parts;
@@ -108,12 +111,13 @@ export class Meeting {
   #greet(link: Link, { wallMs }: Now): void {
     const { engine, identity, role } = this.#core;
     const { cluster, comparing, name, nonce, reach } = this.#parts;
-    link.introduction = identity.introduce(!this.#dialled.has(link) && cluster.isAlone);
+    const introduction = identity.introduce(!this.#dialled.has(link) && cluster.isAlone);
+    this.#introductions.set(link, introduction);
     const hello: Hello = {
       type: 'hello',
       versionMin: VERSION_MIN,
       versionMax: VERSION_MAX,
-      cluster: unhex(link.introduction.cluster ?? ''),
+      cluster: unhex(introduction.cluster ?? ''),
       node: unhex(identity.node),
       name,
       role,
@@ -123,13 +127,13 @@ export class Meeting {
       wallMs: Math.max(0, Math.floor(wallMs)),
       shard: engine.shard,
       ...comparing.hashes(),
-      isLone: link.introduction.isLone,
+      isLone: introduction.isLone,
       readsGone: true,
       readsSketches: true,
       readsPartial: true,
       rests: true,
       ...(role === 'member' && { agrees: true }),
-      ...(link.introduction.isLone && this.#hasKeys() && { hasKeys: true }),
+      ...(introduction.isLone && this.#hasKeys() && { hasKeys: true }),
     };
     link.say(hello, this.#core.batch());
   }
@@ -176,6 +180,7 @@ export class Meeting {
     this.#parts.effect({ type: 'identified', link: link.id, node, role: hello.role, agrees: hello.agrees });
     if (!this.#isKept(link, link.info, now))
       return this.hangUp(link, 'Duplicate', 'The two nodes already have a link.');
+    if (hello.rests === true && hello.role !== this.#core.role) link.heartbeat.allowRest();
     this.#parts.met(link, hello);
   }
 
@@ -200,7 +205,7 @@ export class Meeting {
     const theirs = hello.cluster.length === 0 ? null : hex(hello.cluster);
     const before = identity.cluster;
     const word = { cluster: theirs, isLone: hello.isLone };
-    const agreement = identity.agreeOnCluster(word, hex(hello.node), link.introduction);
+    const agreement = identity.agreeOnCluster(word, hex(hello.node), this.#introductions.get(link) as ClusterWord);
     if (before !== null && before !== identity.cluster) this.#meetAnew(link);
     if (agreement === 'anew') return FOUNDED;
     if (agreement === 'wait') return 'wait';

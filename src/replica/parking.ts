@@ -27,7 +27,8 @@ import { ClockLog, type Position } from '../sync/clock-log.ts';
 import { NOTICES, noticesOf } from '../cluster/notices.ts';
 import type { Core, Now } from '../sync/core.ts';
 import { readClock } from '../sync/leaf-clocks.ts';
-import { encodeClock, type Link, type ParkingHooks } from '../sync/link.ts';
+import type { Link, ParkingHooks } from '../sync/link.ts';
+import { encodeClock } from '../sync/wire-clock.ts';
 import { PrefixIndex } from '../sync/prefix-index.ts';
 import { isBelow } from '../sync/watermarks.ts';
 import type { Peer } from './peer.ts';
@@ -112,7 +113,7 @@ export class Parking implements ParkingHooks {
     const refreshMs = nowMs + REFRESH_MS * (1 + (link.id % 100) / 100);
     this.#parked.set(link, { peer, position: this.#log.open(), prefixes, refreshMs, brought: null });
     this.#parts.awake.delete(peer);
-    if (!link.isQueueEmpty) this.busy.add(peer);
+    if (!link.queue.isEmpty) this.busy.add(peer);
     this.#core.count('link: parked');
     return true;
   }
@@ -148,7 +149,7 @@ export class Parking implements ParkingHooks {
 
   /** Call after sending on a parked link. */
   pumped(peer: Peer): void {
-    if (peer.link.isQueueEmpty && peer.link.peer.ahead.isEmpty) this.busy.delete(peer);
+    if (peer.link.queue.isEmpty && peer.link.peer.ahead.isEmpty) this.busy.delete(peer);
   }
 
   // ---------------------------------------------------------------- waking
@@ -203,8 +204,10 @@ export class Parking implements ParkingHooks {
   heard(link: Link, message: Message, nowMs: number): void {
     if (link.rights === null) return;
     // A leaf that waits for a session may need dots that arrive here later. Older builds do not repeat their request.
-    const isWaiting = link.mayRest ? message.type === 'told' && message.told.length === 0 : message.type === 'fetch';
-    const awakeMs = link.mayRest ? AWAKE_HEARTBEATS * this.#heartbeatMs : Number.POSITIVE_INFINITY;
+    const isWaiting = link.heartbeat.mayRest
+      ? message.type === 'told' && message.told.length === 0
+      : message.type === 'fetch';
+    const awakeMs = link.heartbeat.mayRest ? AWAKE_HEARTBEATS * this.#heartbeatMs : Number.POSITIVE_INFINITY;
     if (isWaiting) this.#awakeUntilMs.set(link, nowMs + awakeMs);
     const parked = this.#parked.get(link);
     if (parked === undefined) return;

@@ -38,7 +38,8 @@ import { Forwarding } from '../sync/forwarding.ts';
 import { Tombstones } from '../sync/tombstones.ts';
 import type { Holders } from '../sync/holders.ts';
 import { readClock } from '../sync/leaf-clocks.ts';
-import { type Backlog, decodeClock, encodeClock, Link } from '../sync/link.ts';
+import { Link, type LinkParts } from '../sync/link.ts';
+import { decodeClock, encodeClock } from '../sync/wire-clock.ts';
 import { Parts } from '../sync/parts.ts';
 import { Presence } from '../sync/presence.ts';
 import { type Intake, Receiver } from '../sync/receiver.ts';
@@ -140,7 +141,7 @@ export class Replica implements ReplicaCore {
   readonly #writing: Writing;
 
   readonly #links = new Links();
-  readonly #backlog: Backlog = { queued: 0, asked: 0 };
+  readonly #linkParts: LinkParts;
   readonly #effects: Effect[] = [];
   #now: Now;
   /** When the next sweep is due: tombstones, clone detection and other periodic work. */
@@ -248,6 +249,14 @@ export class Replica implements ReplicaCore {
       touched: () => (this.#batches.isDirty = true),
     });
     this.#reach = new Reach(this.#core, this.#holding);
+    this.#linkParts = {
+      clock: this.engine.clock,
+      role: options.role,
+      effects: this.#effects,
+      backlog: { queued: 0, asked: 0 },
+      heartbeatMs: 1_000 * this.#core.detector.heartbeatS,
+      mayTell: (path) => this.#reach.mayTell(path),
+    };
     this.#comparing = new Comparing({
       core: this.#core,
       reach: this.#reach,
@@ -524,7 +533,7 @@ export class Replica implements ReplicaCore {
     link.pump(this.#batches.durable, now.monoMs);
     parking?.pumped(peer);
     this.#heartbeats.advance(peer, now.monoMs);
-    if (link.isClogged(now.monoMs))
+    if (link.queue.isClogged(link.rights !== null, now.monoMs))
       this.#meeting.hangUp(link, 'TooSlow', 'Slow consumer: its send queue is backed up.');
   }
 
@@ -594,17 +603,7 @@ export class Replica implements ReplicaCore {
 
   connect(id: LinkId, now: Now, isDialer = false, proven: Proven | null = null, expected?: Expected): void {
     this.#enter(now);
-    const mayTell = (path: Path): boolean => this.#reach.mayTell(path);
-    const link = new Link(
-      id,
-      this.engine.clock,
-      this.#effects,
-      now.monoMs,
-      proven,
-      mayTell,
-      this.#backlog,
-      this.#core.role,
-    );
+    const link = new Link(this.#linkParts, id, proven, now.monoMs);
     const sender = new Sender(this.#core, link, now.monoMs, this.#memberParts?.Answers ?? null);
     const intake: Intake = {
       arriving: (records) => this.removals.settleRecords(records),
@@ -620,8 +619,6 @@ export class Replica implements ReplicaCore {
       this.#memberParts?.LeafTrust ?? null,
       this.rules?.gate(link, intake),
     );
-    // The hello carries the wall clock, so it counts as the first heartbeat.
-    link.beatMs += 1_000 * this.#core.detector.heartbeatS;
     this.#links.add({ link, sender, receiver, traces: this.#core.role === 'member' ? new Traces() : null });
     this.#meeting.opened(link, isDialer, now, expected);
     link.pump(this.#batches.durable, now.monoMs);
@@ -665,8 +662,7 @@ export class Replica implements ReplicaCore {
     this.#enter(now);
     const peer = this.#links.get(id);
     if (peer === undefined) return true;
-    peer.link.heardMs = now.monoMs;
-    peer.link.bytesReceived += bytes.length;
+    peer.link.heard(bytes.length, now.monoMs);
     try {
       const frame = decodeFrame(bytes);
       this.#take(peer, frame, bytes.length, now);
@@ -688,9 +684,9 @@ export class Replica implements ReplicaCore {
     const peer = this.#links.get(id);
     if (peer === undefined) return;
     const { link } = peer;
-    link.heardMs = now.monoMs;
+    link.heard(0, now.monoMs);
     // The peer's heartbeats are stuck behind this message, so it cannot ask for an answer.
-    link.hurriedUntilMs = now.monoMs + this.#core.pace.silenceMs;
+    link.heartbeat.hurry(now.monoMs + this.#core.pace.silenceMs);
     this.#heartbeats.advance(peer, now.monoMs);
     this.#liveness.heard(link, now);
   }
@@ -809,7 +805,7 @@ export class Replica implements ReplicaCore {
       case 'seat-left':
         return this.#writerIds?.left(link, message);
       case 'part-ack':
-        return link.partArrived();
+        return link.queue.partArrived(link.heardMs);
       case 'bye':
         return this.#meeting.dismissed(link, message.code, message.reason);
       case 'part':
@@ -830,7 +826,6 @@ export class Replica implements ReplicaCore {
   #onMet(link: Link, hello: Hello): void {
     if (hello.role === 'member') this.#links.members.add(link);
     else this.#leaves.met(link, this.#links.to(link.info?.node ?? ''), this.#now.monoMs);
-    link.mayRest = hello.rests === true && hello.role !== this.#core.role;
     this.#writerIds?.met(link);
     this.space?.met(link);
     this.#comparing.begin(link, hello);

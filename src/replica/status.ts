@@ -115,7 +115,7 @@ export class Status {
       role: info?.role ?? null,
       eventsToSend: isInSync ? 0 : dotCountOf(peer.behind),
       eventsToReceive: dotCountOf(link.toCome),
-      bytesSent: link.bytesSent,
+      bytesSent: link.queue.bytesSent,
       bytesReceived: link.bytesReceived,
       clockSkewMs: link.skewMs,
     };

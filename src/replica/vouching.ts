@@ -20,7 +20,8 @@ import { NODES, pathOfNode } from '../cluster/node-record.ts';
 import type { Fetch } from '../protocol/messages.ts';
 import { bytesOf } from '../sync/answers.ts';
 import type { Core } from '../sync/core.ts';
-import { decodeClock, encodeClock, type Link } from '../sync/link.ts';
+import type { Link } from '../sync/link.ts';
+import { decodeClock, encodeClock } from '../sync/wire-clock.ts';
 
 /** The ids of other requests count up from 0 and stay below this. */
 const FIRST_REQUEST = 2 ** 48;

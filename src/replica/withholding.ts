@@ -23,7 +23,8 @@ import { writeRow } from '../../crdts/record.ts';
 import { dotOfKey, keyOfDot } from '../../crdts/records.ts';
 import { pathOfNode } from '../cluster/node-record.ts';
 import type { Core } from '../sync/core.ts';
-import { encodeClock, type Link } from '../sync/link.ts';
+import type { Link } from '../sync/link.ts';
+import { encodeClock } from '../sync/wire-clock.ts';
 
 /** Followed by a dot. The value is a state byte, the path, and a row with that dot's entry. */
 export const WITHHELD = 'h\0\0w';

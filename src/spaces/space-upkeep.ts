@@ -78,7 +78,8 @@ export class SpaceUpkeep implements SpaceHooks {
   met(link: Link): void {
     if (this.#isLeaf || link.info?.role !== 'member') return;
     link.isChannel = true;
-    link.beatMs = link.checkMs = link.peerRestMs = NEVER;
+    link.checkMs = NEVER;
+    link.heartbeat.disable();
     this.#checks.set(link, { state: null, dueMs: NEVER });
   }
 

@@ -29,7 +29,8 @@ import { NO_BYTES, type Row, type SentRecord } from '../../crdts/record.ts';
 import type { Fetch } from '../protocol/messages.ts';
 import type { Core } from './core.ts';
 import { isBelow } from './watermarks.ts';
-import { encodeClock, type Link } from './link.ts';
+import type { Link } from './link.ts';
+import { encodeClock } from './wire-clock.ts';
 import type { Outbox } from './outbox.ts';
 import { sizeOf } from './sizes.ts';
 
@@ -67,7 +68,7 @@ export class Answers {
 
   /** Queues a peer's request for what it lacks in a range. Throws `TooManyRequests`. */
   add(question: Fetch): void {
-    const limit = this.#link.mayAsk ? FETCHES_MAX : FETCHES_MIN;
+    const limit = this.#link.queue.mayAsk(this.#link.rights !== null) ? FETCHES_MAX : FETCHES_MIN;
     if (this.#answers.length >= limit) {
       throw new HearsayError('TooManyRequests', 'The peer has too many open requests.', { limit });
     }
@@ -76,7 +77,7 @@ export class Answers {
       const isLast = i === ranges.length - 1;
       const bytes = start.length + end.length;
       this.#answers.push({ request: isLast ? question.request : null, at: start, end, bytes });
-      this.#link.asked(bytes);
+      this.#link.queue.asked(bytes);
     });
   }
 
@@ -115,7 +116,7 @@ export class Answers {
         (engine.causalContextOf(row, path) !== null || !this.#hasAll(row, alive === null)) && this.#link.wants(path);
       const record = isNeeded ? this.#outbox.recordOf(path, row) : null;
       if (record !== null) bytes += sizeOf(record);
-      const isFull = count >= rowsMax || (bytes > this.#link.recordsBytes && records.length > 0);
+      const isFull = count >= rowsMax || (bytes > this.#link.queue.recordsBytes && records.length > 0);
       // ⚑ document-whole: a list of live dots never covers only part of a document.
       if (isFull && (count === 0 || !isOneDocument(path, answer.at))) {
         isAtEnd = false;
@@ -163,7 +164,7 @@ export class Answers {
 
   #finish(answer: Answer, nowMs: number): void {
     this.#answers.shift();
-    this.#link.answered(answer.bytes);
+    this.#link.queue.answered(answer.bytes);
     if (answer.request === null) return;
     const advertised = this.#link.takeUnadvertised(nowMs);
     const { shard } = this.#core.engine;

@@ -40,6 +40,8 @@ export class Forwarding {
   /** Null on a leaf. */
   readonly secondHop: SecondHop | null;
   readonly #identity: Identity;
+  /** The reachable members that were last reported on each link. */
+  readonly #reported = new WeakMap<Link, string>();
 
   constructor(identity: Identity, secondHop: SecondHop | null) {
     this.#identity = identity;
@@ -87,8 +89,9 @@ export class Forwarding {
     const members = isAll ? [] : reached;
     const report = members.join('');
     for (const link of withMembers) {
-      if (link.advertisedLinked !== report) link.sayNow({ type: 'linked', members: writeIds(members, LINKED_MAX) });
-      link.advertisedLinked = report;
+      if ((this.#reported.get(link) ?? '') === report) continue;
+      link.sayNow({ type: 'linked', members: writeIds(members, LINKED_MAX) });
+      this.#reported.set(link, report);
     }
   }
 }

@@ -18,7 +18,8 @@ import type { Actor } from '../../crdts/dot.ts';
 import type { Engine } from '../../crdts/engine.ts';
 import { HearsayError } from '../../crdts/error.ts';
 import type { SentRecord } from '../../crdts/record.ts';
-import { decodeClock, type Link } from './link.ts';
+import type { Link } from './link.ts';
+import { decodeClock } from './wire-clock.ts';
 
 /**
  * Size of a leaf's whole clock, which is sent once per link. During the leaf's first sync, it has a gap of at least two

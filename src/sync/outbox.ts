@@ -24,7 +24,8 @@ import { endOfPrefix, type Path } from '../../crdts/path.ts';
 import { type Entry, NO_BYTES, pushed, type Row, type SentRecord, writeRecords } from '../../crdts/record.ts';
 import { FRAME_BYTES_MAX, type Message, MESSAGE_BYTES_MAX, WINDOW_BYTES_MAX } from '../protocol/messages.ts';
 import type { Core } from './core.ts';
-import { BACKLOG_BYTES_MAX, type Link } from './link.ts';
+import type { Link } from './link.ts';
+import { BACKLOG_BYTES_MAX } from './send-queue.ts';
 import { sizeOf } from './sizes.ts';
 import { isBelow } from './watermarks.ts';
 
@@ -74,7 +75,7 @@ export class Outbox {
 
   get hasRoom(): boolean {
     const link = this.#link;
-    if (!link.fitsWindow(this.#bytes, link.frameBytes) || !link.hasRoom) return false;
+    if (!link.queue.fitsWindow(this.#bytes, link.queue.frameBytes) || !link.hasRoom) return false;
     const heldMax = Math.min(HELD_BYTES_MAX, BACKLOG_BYTES_MAX / this.#core.links.size);
     return this.#heldBytes + FRAME_BYTES_MAX <= Math.max(WINDOW_BYTES_MAX, heldMax);
   }
@@ -206,11 +207,11 @@ export class Outbox {
 
   /** The peer has applied all messages up to `upTo`, but they are not durable yet. */
   arrived(upTo: number): void {
-    this.#link.arrived(upTo);
+    this.#link.queue.arrived(upTo, this.#link.heardMs);
     for (const message of this.#flight) {
       // A message larger than the window keeps its space until it is acknowledged. Otherwise the next edit of a
       // document would send all of it again (document-whole), which takes minutes on a slow connection.
-      if (message.number > upTo || message.bytes > this.#link.windowBytes) break;
+      if (message.number > upTo || message.bytes > this.#link.queue.windowBytes) break;
       this.#land(message);
     }
   }
@@ -226,7 +227,7 @@ export class Outbox {
    */
   acknowledged(upTo: number, isRefused: boolean): readonly Readonly<InFlight>[] {
     this.#acked = upTo;
-    this.#link.arrived(upTo);
+    this.#link.queue.arrived(upTo, this.#link.heardMs);
     let count = 0;
     for (const message of this.#flight) {
       if (message.number > upTo) break;

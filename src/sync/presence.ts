@@ -54,7 +54,7 @@ export class Presence {
     const path = toByteString(word.path);
     const isMeant = this.#core.isHeldHere(path) && (link.rights?.maySpeakOf(path) ?? true);
     if (!isMeant || !this.#hasRoom(link, word, now)) return this.#core.count('presence: passed over');
-    link.hurriedUntilMs = now.monoMs + this.#core.pace.silenceMs;
+    link.heartbeat.hurry(now.monoMs + this.#core.pace.silenceMs);
     if (!this.#isNew(word, now)) return;
     this.#effect({ type: 'presence', word });
     // Forward it, because some peers are connected only to this member.
@@ -68,9 +68,9 @@ export class Presence {
     for (const link of this.#linksAt(path)) {
       if (!link.isReady || !link.wants(path)) continue;
       // Users see each other, so a dead link must be noticed quickly.
-      link.hurriedUntilMs = monoMs + this.#core.pace.silenceMs;
-      if (link !== source && link.hasRoom && monoMs - link.heardMs < silentMs + link.peerRestMs)
-        link.sayPresence(author, word, monoMs);
+      link.heartbeat.hurry(monoMs + this.#core.pace.silenceMs);
+      if (link !== source && link.hasRoom && monoMs - link.heardMs < silentMs + link.heartbeat.peerRestMs)
+        link.queue.sayPresence(author, word, monoMs);
     }
   }
 

@@ -27,7 +27,8 @@ import type { Entry, Row } from '../../crdts/record.ts';
 import { type Chain, chainBegin, readMark } from '../../crdts/types/counter.ts';
 import type { Run } from '../cluster/node-record.ts';
 import type { Core, Now } from './core.ts';
-import { encodeClock, type Link } from './link.ts';
+import type { Link } from './link.ts';
+import { encodeClock } from './wire-clock.ts';
 
 /** Reset tombstones tracked at a time. The others wait for a free slot. */
 const MARKS_MAX = 1_000;

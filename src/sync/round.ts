@@ -37,7 +37,8 @@ import { pathOfNode, REMOVALS } from '../cluster/node-record.ts';
 import { type Core, jittered } from './core.ts';
 import { inActorOrder } from './gone.ts';
 import { isBelow } from './watermarks.ts';
-import { encodeClock, type Link } from './link.ts';
+import type { Link } from './link.ts';
+import { encodeClock } from './wire-clock.ts';
 import type { Outbox } from './outbox.ts';
 import type { PathOrder } from './path-order.ts';
 import { sizeOf } from './sizes.ts';
@@ -304,7 +305,7 @@ export class Round {
     const records: SentRecord[] = [];
     const visited = new Set<Path>();
     let bytes = 0;
-    while (!remaining.isEmpty && bytes < this.#link.recordsBytes && this.#looksLeft > 0) {
+    while (!remaining.isEmpty && bytes < this.#link.queue.recordsBytes && this.#looksLeft > 0) {
       const found = this.#takeDeferred(remaining) ?? engine.walk(remaining, this.#walkDots);
       this.#looksLeft -= found.length;
       for (const { actor, n, path } of found) {
@@ -313,7 +314,7 @@ export class Round {
           if (role === 'leaf' && !path.startsWith(SYSTEM) && identity.isOwn(actor)) this.#hasWithheld = true;
           continue;
         }
-        if (bytes >= this.#link.recordsBytes) {
+        if (bytes >= this.#link.queue.recordsBytes) {
           // The frame is full, so put the dot back.
           remaining.add(actor, n);
           continue;
@@ -330,7 +331,7 @@ export class Round {
         const record = this.#outbox.recordOf(path, row);
         bytes += sizeOf(record);
         // A large counter is never put off: nearly every actor leads to it, so it would cut every frame short.
-        if (bytes > this.#link.recordsBytes && records.length > 0 && whole.liveOf === undefined) {
+        if (bytes > this.#link.queue.recordsBytes && records.length > 0 && whole.liveOf === undefined) {
           remaining.add(actor, n);
           this.#deferred = { actor, n };
           continue;
@@ -344,7 +345,7 @@ export class Round {
         }
       }
     }
-    const isFull = bytes >= this.#link.recordsBytes;
+    const isFull = bytes >= this.#link.queue.recordsBytes;
     this.#walkDots = isFull ? Math.min(visited.size + 1, WALK_DOTS) : WALK_DOTS;
     if (records.length > 0) this.#outbox.sendRecords(records, now.monoMs);
   }
@@ -360,7 +361,7 @@ export class Round {
 
   /** Like `#walkSome`, but in path order. Dots that remain after the scan are at no path that the peer may read. */
   #readSome(paths: PathOrder, remaining: Clock, now: Now): void {
-    const { recordsBytes } = this.#link;
+    const { recordsBytes } = this.#link.queue;
     const { records, lookCount, isOver } = paths.frame(this.#looksLeft, recordsBytes, remaining, (path, row) => {
       // ⚑ skip-known
       const isKnown = !this.#changed.has(path) && row.entries.every((entry) => this.#outbox.willHave(entry));
@@ -382,7 +383,7 @@ export class Round {
       const row = this.#outbox.needed(this.#core.engine.read(path));
       const record = this.#outbox.recordOf(path, row);
       bytes += sizeOf(record);
-      if (bytes > this.#link.recordsBytes && records.length > 0) break;
+      if (bytes > this.#link.queue.recordsBytes && records.length > 0) break;
       if (row.entries.length === 0) this.#core.count('round: empty record sent');
       records.push(record);
     }

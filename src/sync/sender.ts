@@ -156,7 +156,7 @@ export class Sender {
       if (this.#outbox.needed(row).entries.some((entry) => !this.#outbox.willHave(entry))) {
         const record = this.#outbox.recordOf(path, row);
         bytes += sizeOf(record);
-        if (bytes > this.#link.recordsBytes && records.length > 0) break;
+        if (bytes > this.#link.queue.recordsBytes && records.length > 0) break;
         records.push(record);
       }
       this.#pending.delete(path);

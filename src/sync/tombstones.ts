@@ -19,7 +19,8 @@ import type { Dot } from '../../crdts/dot.ts';
 import type { Path } from '../../crdts/path.ts';
 import { type Entry, entryOf, type Row } from '../../crdts/record.ts';
 import type { Core, Now } from './core.ts';
-import { decodeClock, encodeClock, type Link } from './link.ts';
+import type { Link } from './link.ts';
+import { decodeClock, encodeClock } from './wire-clock.ts';
 import { type Grounds, isMark, ResetTombstones, type MarkWait } from './reset-tombstones.ts';
 import type { PeerClock } from './peer-clock.ts';
 

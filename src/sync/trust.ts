@@ -11,7 +11,8 @@ import type { Actor } from '../../crdts/dot.ts';
 import type { Path } from '../../crdts/path.ts';
 import type { SentRecord } from '../../crdts/record.ts';
 import type { Core } from './core.ts';
-import { CLOCK_BYTES_MAX, type Link } from './link.ts';
+import type { Link } from './link.ts';
+import { CLOCK_BYTES_MAX } from './wire-clock.ts';
 
 export interface Trust {
   /** Size limit for the causal context of one record. */

@@ -10,7 +10,7 @@ import { keyPrefix, type Path, PATH_BYTES_MAX, SYSTEM, typed } from '../../crdts
 import { type Entry, readRecords, writeRecords } from '../../crdts/record.ts';
 import { encodeValue, setRegister } from '../../crdts/types/register.ts';
 import { decodeFrame, encodeMessage } from '../../src/protocol/codec.ts';
-import { encodeClock } from '../../src/sync/link.ts';
+import { encodeClock } from '../../src/sync/wire-clock.ts';
 import { FRAME_BYTES_MAX, WINDOW_BYTES_MAX } from '../../src/protocol/messages.ts';
 import { runs } from '../support/effort.ts';
 import { ScriptedPeer } from '../support/scripted-peer.ts';

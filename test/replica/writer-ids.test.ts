@@ -7,7 +7,7 @@ import { MemoryStore } from '../../crdts/memory.ts';
 import { Clock } from '../../crdts/clock.ts';
 import { type Actor, actorFrom } from '../../crdts/dot.ts';
 import type { Grant } from '../../src/cluster/grants.ts';
-import { encodeClock } from '../../src/sync/link.ts';
+import { encodeClock } from '../../src/sync/wire-clock.ts';
 import { ScriptedPeer } from '../support/scripted-peer.ts';
 import { World, type WireNode } from '../support/wire.ts';
 

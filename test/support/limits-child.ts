@@ -7,7 +7,7 @@ import { Writer } from '../../crdts/bytes.ts';
 import { Clock } from '../../crdts/clock.ts';
 import type { Actor } from '../../crdts/dot.ts';
 import type { Message } from '../../src/protocol/messages.ts';
-import { CLOCK_BYTES_MAX, encodeClock } from '../../src/sync/link.ts';
+import { CLOCK_BYTES_MAX, encodeClock } from '../../src/sync/wire-clock.ts';
 import { ScriptedPeer } from './scripted-peer.ts';
 import { World } from './wire.ts';
 

@@ -43,7 +43,7 @@ import { Operations } from '../../src/quorum/operations.ts';
 import { encodeSession } from '../../src/quorum/session.ts';
 import type { ReplicaOptions } from '../../src/replica/contract.ts';
 import { encodePosition } from '../../src/replica/feed.ts';
-import { encodeClock } from '../../src/sync/link.ts';
+import { encodeClock } from '../../src/sync/wire-clock.ts';
 import { randomSchedule } from '../../src/testing/random-schedule.ts';
 import { formatSchedule } from '../../src/testing/schedule.ts';
 import {

@@ -405,7 +405,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     rule: 'durable-first',
     without: 'nothing is told before it is durable',
-    patches: [patch('src/sync/link.ts', 'if (batch > durable) break;', 'if (batch < 0 || durable < 0) break;')],
+    patches: [patch('src/sync/send-queue.ts', 'if (batch > durable) break;', 'if (batch < 0 || durable < 0) break;')],
   },
   {
     rule: 'durable-first',

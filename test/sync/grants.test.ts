@@ -16,7 +16,7 @@ import { cutoffOf, isRevoked, setCutoff } from '../../src/cluster/revocations.ts
 import { decodeMessage, encodeMessage } from '../../src/protocol/codec.ts';
 import type { Begin, Hello, Message } from '../../src/protocol/messages.ts';
 import { Operations } from '../../src/quorum/operations.ts';
-import { encodeClock } from '../../src/sync/link.ts';
+import { encodeClock } from '../../src/sync/wire-clock.ts';
 import { World, type WireNode } from '../support/wire.ts';
 
 const CLUSTER = '11'.repeat(16);
