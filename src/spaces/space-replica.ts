@@ -7,7 +7,6 @@
  * The replica then takes its id from the default space (space-identity.ts), counts the slot's holders
  * (space-holders.ts), and has no periodic timers (space-upkeep.ts). Loading it and syncing it write no event.
  */
-import { hashBytes } from '../../crdts/hashed-clock.ts';
 import { REVOKED } from '../cluster/revocations.ts';
 import type { LinkId, Now } from '../protocol/terms.ts';
 import type { Replica } from '../replica/replica.ts';
@@ -16,6 +15,7 @@ import type { CopySummary } from './contract.ts';
 import { SpaceHolders, type SpacePlace } from './space-holders.ts';
 import { CopyIdentity, LeafIdentity } from './space-identity.ts';
 import { SpaceUpkeep } from './space-upkeep.ts';
+import { stateOf } from './stored-row.ts';
 
 export type { SpaceHost } from './space-holders.ts';
 
@@ -44,10 +44,8 @@ export class SpaceReplica {
 
   /** Call right after `closeBatch`. Causal context is left out of the state, because it differs between equal copies. */
   summary(): CopySummary {
-    const { clock, watermarks, actor } = this.#parts.core.engine;
-    const { fingerprint } = this.#parts.contents;
-    const state = clock.isEmpty ? null : Uint8Array.of(...hashBytes(clock), ...hashBytes(watermarks), ...fingerprint);
-    return { state, actor, dueMs: this.#upkeep.dueMs };
+    const { engine } = this.#parts.core;
+    return { state: stateOf(engine, this.#parts.contents.fingerprint), actor: engine.actor, dueMs: this.#upkeep.dueMs };
   }
 
   /** Call right after `connect`. The peer gets acknowledgements and this copy's clock, but no records. */

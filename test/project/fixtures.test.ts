@@ -24,6 +24,7 @@ import { decodePosition } from '../../src/replica/feed.ts';
 import { KEY_SPACES } from '../../src/sync/key-spaces.ts';
 import { openReadOnly } from '../../src/store/read-only.ts';
 import { restore } from '../../src/backup/restore.ts';
+import { openLmdb } from '../../src/storage/lmdb/lmdb.ts';
 import { parseSchedule, runSchedule } from '../../src/testing/index.ts';
 import { makeRelease, packetOf, proofOf } from '../support/make-fixtures.ts';
 import {
@@ -37,6 +38,7 @@ import {
   type Opened,
   type Release,
   releases,
+  type SpacesFixture,
   type StoreFixture,
   toJson,
   valuesOf,
@@ -73,6 +75,37 @@ function worldAt(atMs: number): World {
 
 /** A new store is made of the files, which holds what it should. */
 async function expectRestored({ files, values }: BackupFixture): Promise<void> {
+  const dir = await restored(files);
+  const store = await openReadOnly({ dir });
+  const read = Array.from(store.scan(), ({ key, type, value }) => ({ key, type, value: toJson(value()) }));
+  expect(values).toMatchObject(read);
+  await store.close();
+  expect(await findingsInDir(dir)).toEqual([]);
+}
+
+/** Both the stored keys and the restored backups hold the spaces, and pass verification. */
+async function expectSpaces({ entries, files, values }: SpacesFixture): Promise<void> {
+  const stored = temporaryDir();
+  const storage = await openLmdb({ dir: stored });
+  load(storage, entries);
+  await storage.close();
+  for (const dir of [stored, await restored(files)]) {
+    await using store = await openReadOnly({ dir });
+    expect(store.spaces.copies).toBe(dir === stored ? 3 : null);
+    for (const [name, expected] of Object.entries(values)) {
+      const read = store
+        .space(name)
+        .then((space) => Array.from(space.scan(), ({ key, type, value }) => ({ key, type, value: toJson(value()) })));
+      if (expected === null) await expect(read).rejects.toMatchObject({ code: 'SpaceDeleted' });
+      else expect(expected).toMatchObject(await read);
+    }
+    let last: unknown;
+    for await (const { data } of store.inspect().verify()) last = data;
+    expect(last).toMatchObject({ findings: [], spaces: 2 });
+  }
+}
+
+async function restored(files: readonly string[]): Promise<string> {
   const scratch = temporaryDir();
   const named = files.map((bytes, i) => {
     writeFileSync(join(scratch, `${i}.backup`), unhex(bytes));
@@ -80,11 +113,7 @@ async function expectRestored({ files, values }: BackupFixture): Promise<void> {
   });
   const dir = join(scratch, 'restored');
   await restore({ dir, files: named });
-  const store = await openReadOnly({ dir });
-  const read = Array.from(store.scan(), ({ key, type, value }) => ({ key, type, value: toJson(value()) }));
-  expect(values).toMatchObject(read);
-  await store.close();
-  expect(await findingsInDir(dir)).toEqual([]);
+  return dir;
 }
 
 describe.each(RELEASES)('what version $version has written', (release) => {
@@ -180,6 +209,8 @@ describe.each(RELEASES)('what version $version has written', (release) => {
 
   test.each(release.backups)('[BACKUP] is restored: $name', expectRestored);
 
+  test.each(release.spaces)('[BACKUP] a store with spaces is read, and its backups are restored', expectSpaces);
+
   test('[TRUST] the key is still that of the same cluster', () => {
     const { key } = release.files;
     expect(hex(parseKey(key.text).discoveryTag)).toBe(key.discoveryTag);
@@ -243,6 +274,10 @@ describe.each(RELEASES)('what version $version has written', (release) => {
   });
 });
 
+test('[BACKUP] the first format of spaces is read, from a store and from its backups', async () => {
+  await expectSpaces(JSON.parse(readFileSync(`${FIXTURES}/spaces.json`, 'utf8')) as SpacesFixture);
+});
+
 describe('the folders of released versions', () => {
   const spacesOf = (entries: StoreFixture['entries']): string[] =>
     entries.map(([key]) => toByteString(unhex(key)).slice(0, 1));
@@ -253,17 +288,18 @@ describe('the folders of released versions', () => {
   });
 
   test('hold keys of every kind that the newest release stores', () => {
-    const kept = new Set(NEWEST.stores.flatMap(({ entries }) => spacesOf(entries)));
+    const kept = new Set([...NEWEST.stores, ...NEWEST.spaces].flatMap(({ entries }) => spacesOf(entries)));
     expect([...kept, ...NEWER.keySpaces].toSorted()).toEqual(Object.keys(KEY_SPACES).toSorted());
   });
 
   test('are made by a script that still works, and leaves out nothing that there is now', async () => {
-    const { messages, stores, backups } = makeRelease();
+    const { messages, stores, backups, spaces } = makeRelease();
+    for (const each of spaces) await expectSpaces(each);
     for (const backup of backups) await expectRestored(backup);
     const types = new Set(messages.map(({ message }) => (message as Message).type));
     expect([...types].toSorted()).toEqual(MESSAGE_TYPES.toSorted());
-    const spaces = new Set(stores.flatMap(({ entries }) => spacesOf(entries)));
-    expect([...spaces, 'S', 'D', 'P'].toSorted()).toEqual(Object.keys(KEY_SPACES).toSorted());
+    const kinds = new Set([...stores, ...spaces].flatMap(({ entries }) => spacesOf(entries)));
+    expect([...kinds].toSorted()).toEqual(Object.keys(KEY_SPACES).toSorted());
   });
 
   test('are there for each release, and the commit of each is known', () => {

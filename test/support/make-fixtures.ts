@@ -62,6 +62,7 @@ import {
   toJson,
   valuesOf,
 } from './release.ts';
+import { makeSpacesFixture } from './spaces-fixture.ts';
 import { type WireNode, World } from './wire.ts';
 
 const BEGIN_MS = Date.UTC(2025, 9, 9, 8);
@@ -695,6 +696,7 @@ export function makeRelease(): Omit<Release, 'version' | 'storeDir'> {
     backups: [
       { name: 'a full one, and what has changed since', files: made.backups.map(hex), values: member.holds.values },
     ],
+    spaces: [makeSpacesFixture(BEGIN_MS)],
     schedule: formatSchedule(randomSchedule(4711)),
   };
 }

@@ -7,6 +7,7 @@
  *     stores.json          whole stores as pairs of keys and values, and what is in them
  *     store/data.mdb       the first of them as a file of LMDB
  *     backups.json         backups of the first, a full one and an incremental one; from 0.2.0 on
+ *     spaces.json          a member with spaces, and its backups; from 0.2.0 on
  *     files.json           what users keep: keys, tokens, sessions, positions of feeds, changes of `hearsay/crdts`
  *     schedule.json        a schedule of the simulator
  *
@@ -99,6 +100,11 @@ export interface BackupFixture {
   readonly values: readonly unknown[];
 }
 
+export interface SpacesFixture extends Pick<StoreFixture, 'entries'>, Pick<BackupFixture, 'files'> {
+  /** By name. Null for a deleted space. */
+  readonly values: Readonly<Record<string, readonly unknown[] | null>>;
+}
+
 /** One folder of a released version. */
 export interface Release {
   readonly version: string;
@@ -107,6 +113,7 @@ export interface Release {
   readonly stores: readonly StoreFixture[];
   readonly files: FilesFixture;
   readonly backups: readonly BackupFixture[];
+  readonly spaces: readonly SpacesFixture[];
   /** The JSON of a schedule. */
   readonly schedule: string;
   /** The directory with a `data.mdb` of the first of the stores. */
@@ -133,6 +140,7 @@ function releaseOf(version: string): Release {
     stores: JSON.parse(text('stores.json')) as StoreFixture[],
     files: JSON.parse(text('files.json')) as FilesFixture,
     backups: JSON.parse(version === '0.1.0' ? '[]' : text('backups.json')) as BackupFixture[],
+    spaces: JSON.parse(version === '0.1.0' ? '[]' : text('spaces.json')) as SpacesFixture[],
     schedule: text('schedule.json'),
     storeDir: `${FIXTURES}/v${version}/store`,
   };
