@@ -24,6 +24,7 @@ const NULL_EVERYWHERE = ['link.rights', 'link.parking', 'peer.link.parking', 'li
 const NULL: ByFile = {
   'expiry.ts': ['turns', 'this.#parts.turns'],
   'forwarding.ts': ['this.secondHop'],
+  'joining.ts': ['this.#leaving'],
   'link-timers.ts': ['parking', 'this.#parts.links.parking'],
   'link.ts': ['this.rights', 'this.parking', 'this.notToCome', 'this.unrelated'],
   'links.ts': ['this.parking'],

@@ -570,7 +570,7 @@ export const MUTANTS: readonly Mutant[] = [
     without: 'of two that leave at once, one has to stay',
     patches: [
       patch(
-        'src/replica/joining.ts',
+        'src/replica/leaving.ts',
         "return status === 'up' || status === 'joining';",
         "return status !== 'removed';",
       ),
