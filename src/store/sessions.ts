@@ -24,6 +24,7 @@ import {
   NO_CLUSTER,
   type SessionToken,
 } from '../quorum/session.ts';
+import { untagged } from '../quorum/space-tag.ts';
 import type { Scope } from '../node/scope.ts';
 
 /** How many of this run's partial tokens to remember until the store has what all members have. 100 bytes each. */
@@ -31,6 +32,8 @@ const OWN_TOKENS_MAX = 10_000;
 
 export interface SessionParts {
   readonly node: Node;
+  /** See `spaceTagOf`. */
+  readonly tag: string;
   /** See `ReplicaCore.sessionClock`. */
   readonly clock: () => Clock;
   /** See `ReplicaOptions.hash`. */
@@ -62,13 +65,13 @@ export class Sessions {
 
   /** Resolves with a token once everything it covers is durable locally. Throws `SessionTooLarge`, `StorageClosed`. */
   async token(): Promise<string> {
-    const { node, clock } = this.#parts;
+    const { node, clock, tag } = this.#parts;
     const seen = await node.batchClosed(clock);
     const cluster = this.#cluster;
     this.#clusters.add(cluster);
     const whole = encodeWholeSession(seen, cluster);
-    if (whole !== null) return toBase64Url(whole);
-    const text = toBase64Url(encodeSession(await node.seenHere(), cluster));
+    if (whole !== null) return tag + toBase64Url(whole);
+    const text = tag + toBase64Url(encodeSession(await node.seenHere(), cluster));
     if (node.isOneOfAll) this.#own.clear();
     else this.#remember(text);
     return text;
@@ -90,7 +93,7 @@ export class Sessions {
 
   /** Resolves once this store has everything the token covers. Throws `InvalidSession`, `Timeout`, `StorageClosed`. */
   async catchUp(text: string, options: CatchUpOptions): Promise<void> {
-    const token = decodeSession(bytesOfToken(text));
+    const token = decodeSession(bytesOfToken(text, this.#parts.tag));
     const { timeoutMs = QUORUM_TIMEOUT_MS } = options;
     const endMs = performance.now() + timeoutMs;
     const isMet = this.#isOfThisCluster(token);
@@ -118,6 +121,10 @@ export class Sessions {
 
 const TOKEN_CHARS_MAX = 4_096;
 
-/** Malformed text becomes an empty token, which is refused. */
-const bytesOfToken = (token: string): Uint8Array =>
-  typeof token === 'string' && token.length <= TOKEN_CHARS_MAX ? (fromBase64Url(token) ?? NO_BYTES) : NO_BYTES;
+/** Malformed text becomes an empty token, which is refused. Throws `InvalidSession` for a token of another space. */
+function bytesOfToken(token: string, tag: string): Uint8Array {
+  if (typeof token !== 'string' || token.length > TOKEN_CHARS_MAX) return NO_BYTES;
+  const text = untagged(token, tag);
+  if (text === null) throw invalid('it is from another space');
+  return fromBase64Url(text) ?? NO_BYTES;
+}

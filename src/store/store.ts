@@ -37,6 +37,7 @@ import type { Invitation } from '../auth/invitation.ts';
 import { checkScope, type Scope } from '../node/scope.ts';
 import type { SignIn, SignInStatus } from '../node/sign-in.ts';
 import { latest } from './latest.ts';
+import { spaceTagOf } from '../quorum/space-tag.ts';
 import { Sessions } from './sessions.ts';
 import { type LeafStatus, Standing } from './standing.ts';
 import type { PortRefusal, Served, Platform } from './platform.ts';
@@ -260,7 +261,8 @@ export class Store extends Handles<Write> {
     this.#interests = () => replica.interests;
     this.#node = node;
     this.#host = host;
-    this.#watches = new Watches(node, replica.engine, replica.bases);
+    const tag = spaceTagOf(replica.spaceName);
+    this.#watches = new Watches(node, replica.engine, replica.bases, tag);
     this.#inspector = platform.inspector({
       subject: () => node.subject(),
       quorum: node.quorum,
@@ -272,6 +274,7 @@ export class Store extends Handles<Write> {
     });
     this.#sessions = new Sessions({
       node,
+      tag,
       clock: () => replica.sessionClock(),
       hash,
       ready: (options) => this.ready(options),

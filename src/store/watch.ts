@@ -21,6 +21,7 @@ import { check, isCount } from '../node/checks.ts';
 import { WATCH_BUFFER_DEFAULT, WATCH_BUFFER_MAX } from '../node/limits.ts';
 import { placeOfCorrupt } from '../inspect/names.ts';
 import { valueOf } from '../inspect/reading.ts';
+import { untagged } from '../quorum/space-tag.ts';
 import {
   decodePosition,
   encodePosition,
@@ -98,6 +99,8 @@ const PAGE_BYTES = 256 * 1024;
 export interface WatchHost {
   readonly source: FeedSource;
   readonly positions: FeedPositions;
+  /** The prefix of the cursors. See `spaceTagOf`. */
+  readonly tag: string;
   /** See `Node.atBatchClose`. */
   atBatchClose(callback: (commit: Commit) => void): void;
   nowMs(): number;
@@ -137,7 +140,11 @@ export class Watch implements AsyncIterableIterator<WatchItem, undefined> {
     check('signal', signal, signal === undefined || signal instanceof AbortSignal, 'an AbortSignal');
     this.#host = host;
     this.#signal = signal;
-    this.#feed = new Feed(host.source, { ...keyRange(prefix), since: positionOf(since), bufferMax }, host.positions);
+    this.#feed = new Feed(
+      host.source,
+      { ...keyRange(prefix), since: positionOf(since, host.tag), bufferMax },
+      host.positions,
+    );
     this.#begin = since ?? this.#feed.position;
     host.setUnsettled(this, this.#feed.isUnsettled);
     if (signal?.aborted === true) this.end();
@@ -148,7 +155,7 @@ export class Watch implements AsyncIterableIterator<WatchItem, undefined> {
 
   /** The watch's starting position. Pass it as `since` to resume if no item has arrived yet. */
   get clock(): string {
-    return typeof this.#begin === 'string' ? this.#begin : textOf(this.#begin);
+    return typeof this.#begin === 'string' ? this.#begin : this.#host.tag + textOf(this.#begin);
   }
 
   [Symbol.asyncIterator](): this {
@@ -248,12 +255,13 @@ export class Watch implements AsyncIterableIterator<WatchItem, undefined> {
   #itemsOf(page: FeedPage | null): WatchItem[] {
     if (page === null) return [];
     const { before, after } = page;
+    const { tag } = this.#host;
     const last = page.items.at(-1);
     const items: WatchItem[] = [];
     for (const item of page.items) {
       const position = item === last ? after : before;
       if (item.type === 'state') {
-        const change = changeOf(item.path, item.entries, this.#host.nowMs(), position);
+        const change = changeOf(item.path, item.entries, this.#host.nowMs(), position, tag);
         // A listing omits absent records, such as expired ones.
         if (change.isPresent || !this.#isListing) items.push(change);
       } else {
@@ -263,7 +271,7 @@ export class Watch implements AsyncIterableIterator<WatchItem, undefined> {
           visible({
             type,
             get clock() {
-              return textOf(position);
+              return tag + textOf(position);
             },
           }),
         );
@@ -282,12 +290,18 @@ function textOf(position: Clock): string {
   return text;
 }
 
-function positionOf(since: string | undefined): Clock | 'start' | 'now' {
+function positionOf(since: string | undefined, tag: string): Clock | 'start' | 'now' {
   if (since === undefined) return 'now';
-  return since === 'start' ? 'start' : decodePosition(fromBase64Url(since) ?? NO_BYTES);
+  if (since === 'start') return since;
+  const text = untagged(since, tag);
+  if (text !== null) return decodePosition(fromBase64Url(text) ?? NO_BYTES);
+  throw new HearsayError(
+    'InvalidClock',
+    "The feed position is from another space. Pass one of this space, or 'start'.",
+  );
 }
 
-function changeOf(path: Path, entries: readonly Entry[], nowMs: number, position: Clock): WatchChange {
+function changeOf(path: Path, entries: readonly Entry[], nowMs: number, position: Clock, tag: string): WatchChange {
   const { key, fields, type, element } = placeIn(path);
   const isPresent =
     type === 'register' || type === 'counter'
@@ -303,7 +317,7 @@ function changeOf(path: Path, entries: readonly Entry[], nowMs: number, position
       return stateOf(path, entries, nowMs);
     },
     get clock() {
-      return textOf(position);
+      return tag + textOf(position);
     },
   });
   if (!isPresent) return change;

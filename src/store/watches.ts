@@ -44,13 +44,14 @@ export class Watches {
   #batchCount = 0;
   readonly #expiries = new ExpiryClock((afterMs, nowMs) => this.#tellExpired(afterMs, nowMs));
 
-  constructor(node: BatchClosing, engine: Watched, positions: FeedPositions) {
+  constructor(node: BatchClosing, engine: Watched, positions: FeedPositions, tag = '') {
     this.#node = node;
     this.#engine = engine;
     this.#rows = new SharedRows(engine);
     this.#host = {
       source: this.#rows,
       positions,
+      tag,
       atBatchClose: (callback) => node.atBatchClose(callback),
       nowMs: Date.now,
       setUnsettled: (watch, isUnsettled) => this.#unsettled[isUnsettled ? 'add' : 'delete'](watch),
