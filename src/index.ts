@@ -130,6 +130,8 @@ export {
   type ExportOptions,
   type RefreshOptions,
   type SessionOptions,
+  type Space,
+  type SpaceEvents,
   type Store,
   type StoreEvents,
   type StoreStatus,
@@ -137,6 +139,7 @@ export {
   type TokenOptions,
 } from './store/store.ts';
 export { open } from './store/open.ts';
+export type { ListSpacesOptions, Placement, SpaceChange, SpacesOperator, SpacesWait } from './http/api-spaces.ts';
 export type { LeafStatus } from './store/standing.ts';
 export type { Session, View, WriteOptions } from './store/view.ts';
 export type { ListingBegins, ListingEnds, Watch, WatchChange, WatchItem, WatchOptions } from './store/watch.ts';

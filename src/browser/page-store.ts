@@ -40,7 +40,7 @@ import type * as Seal from './seal.ts';
 import { type OpenStore, TabCoordinator } from './tab-coordinator.ts';
 
 /** The public members of `Store`. */
-type Shown = { readonly [Name in keyof Store]: unknown };
+type Shown = { readonly [Name in keyof Omit<Store, 'space' | 'spaces'>]: unknown };
 
 export class PageStore extends Handles<Write> implements Shown {
   readonly #config: Config;

@@ -95,6 +95,8 @@ export interface IdentityOptions {
 export class Identity {
   /** Disowned actors that count as this leaf's own while it completes their last events (replica/withholding.ts). */
   reclaimed: Clock | undefined;
+  /** Set by the platform once spaces are enabled. Their holder lists belong to this cluster. */
+  hasSpaces = false;
   readonly #engine: Engine;
   readonly #options: IdentityOptions;
   #node: string;
@@ -189,11 +191,11 @@ export class Identity {
   }
 
   /**
-   * True if the cluster has no other known node and the user did not specify its id. Such a store may join another
+   * True if the cluster has no other known node and no spaces, and the user did not specify its id. Such a store may join another
    * cluster.
    */
   get isLone(): boolean {
-    return this.#options.cluster === undefined && this.#nodes.countUpToTwo <= (this.isKnown ? 1 : 0);
+    return !this.hasSpaces && this.#options.cluster === undefined && this.#nodes.countUpToTwo <= (this.isKnown ? 1 : 0);
   }
 
   /**

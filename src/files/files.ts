@@ -58,7 +58,11 @@ const instances = new WeakMap<Store, Files>();
 export function filesOf(store: Store, options: FilesOptions = {}): Files {
   const source = sourceOf(store);
   const access = hostOf(store).slot?.files;
-  if (access === undefined) throw new HearsayError('InvalidOption', 'filesOf() takes a store from open().');
+  if (access === undefined)
+    throw new HearsayError(
+      'InvalidOption',
+      'filesOf() takes a store from open(). Files are kept in the default space, not in a named one.',
+    );
   const files = instances.get(source.store) ?? new Files(source.store, access);
   instances.set(source.store, files);
   files.configure(options);

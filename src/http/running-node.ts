@@ -6,6 +6,7 @@ import type { TokenCheck } from '../auth/issuer.ts';
 import type { Grant } from '../cluster/grants.ts';
 import type { Gateway } from '../coordination/gateway.ts';
 import type { LinkId, LinkStatus } from '../protocol/terms.ts';
+import type { ApiSpaces } from './api-spaces.ts';
 import type { ApiStore } from './api-store.ts';
 
 export interface RunningNode {
@@ -15,6 +16,8 @@ export interface RunningNode {
   readonly isRevoked: TokenCheck['isRevoked'];
   /** Reaches the agreement table. It checks no permissions. */
   readonly gateway?: (() => Promise<Gateway>) | undefined;
+  /** Undefined on a leaf. */
+  readonly spaces?: ApiSpaces | undefined;
 }
 
 export interface Arrival {

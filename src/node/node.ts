@@ -100,6 +100,8 @@ export class Node {
   readonly spans: Spans | null;
   /** Requests that wait for other members. */
   readonly quorum: Quorum;
+  /** Called before each write. It refuses the write by throwing. */
+  guard: (() => void) | undefined;
   readonly #storage: Storage;
   readonly #replica: NodeReplica;
   readonly #logger: Logger;
@@ -243,6 +245,7 @@ export class Node {
   #admitWrite(): void {
     try {
       this.#admit();
+      this.guard?.();
     } catch (error) {
       this.#refused(error);
       throw error;
@@ -443,6 +446,11 @@ export class Node {
     });
   }
 
+  /** Runs an action on the replica, then its effects. If it throws, the node fails. Does nothing once the node is over. */
+  run(action: () => void): void {
+    this.#run(action);
+  }
+
   /** See `ReplicaCore.setAway`. */
   setAway(isAway: boolean): void {
     this.#run(() => this.#replica.setAway(isAway, now()));
@@ -601,11 +609,15 @@ export class Node {
 
   // ---------------------------------------------------------------- closing and failure
 
-  #fail(cause: unknown): void {
+  /** Stops at once, like a failure, without another commit. Callers get `error`. */
+  end(error: HearsayError): void {
+    this.#fail(error, error);
+  }
+
+  #fail(cause: unknown, failure = failureOf(cause)): void {
     // The storage rolls back uncommitted data without notifying the engine.
     this.#replica.engine.lists.forget('');
     if (this.#state === 'failed' || this.#state === 'closed') return;
-    const failure = failureOf(cause);
     const isClosing = this.#state === 'closing';
     this.#state = 'failed';
     this.#failure = failure;

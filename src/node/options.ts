@@ -129,6 +129,11 @@ export interface OpenOptions {
    * Use the same settings on every member. Default: the preset named by `pace`, else `lan`.
    */
   readonly detector?: PaceName | Partial<DetectorOptions> | undefined;
+  /**
+   * Members only: `loadedMax` is the most spaces that are in memory at once, 1–1,000,000. Each takes about 50 kB.
+   * Default: 2,000.
+   */
+  readonly spaces?: { readonly loadedMax?: number | undefined } | undefined;
 }
 
 /**

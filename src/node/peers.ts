@@ -22,7 +22,7 @@ import type { joinSwarm } from '../transport/hyperswarm.ts';
 import { REDIAL_CAP_MS } from '../transport/redial.ts';
 import { SealListener, type SealSelf, sealAsDialer, sealedDial, unsealed } from '../transport/seal.ts';
 import { dialWebSocket } from '../transport/ws.ts';
-import type { Lanes } from './agreement/lanes.ts';
+import type { Lanes } from './lanes.ts';
 import { Arrivals } from './arrivals.ts';
 import { LATE_DIAL_MS } from './dialler.ts';
 import type { Logger } from './logger.ts';
@@ -39,6 +39,12 @@ const DIAL_TIMEOUT_MS = { lan: 3_000, wan: 10_000 } as const;
 const dialSocket: DialOnce = (url, opened, failed) =>
   dialWebSocket(url, opened, failed, { handshakeTimeoutMs: DIAL_TIMEOUT_MS.wan + LATE_DIAL_MS });
 
+/** What else runs on a member's links. */
+export interface LinkUsers {
+  readonly lanes: readonly Lanes[];
+  readonly spaces?: Pick<Network, 'membersChanged' | 'suspected' | 'stop'> | undefined;
+}
+
 export class Peers implements Network {
   readonly arrivals = new Arrivals();
   readonly #config: Config;
@@ -47,8 +53,7 @@ export class Peers implements Network {
   readonly #mesh: Mesh;
   readonly #listener: SealListener | null;
   readonly #options: NetworkOptions;
-  /** Null on a leaf. */
-  readonly #lanes: Lanes | null;
+  readonly #users: LinkUsers;
   #listening: Listening | null = null;
   #discovery: Discovery | null = null;
   #swarm: Awaited<ReturnType<typeof joinSwarm>> | null = null;
@@ -56,11 +61,11 @@ export class Peers implements Network {
   #seeker: Seeker | null = null;
   #isStopped = false;
 
-  constructor(options: NetworkOptions, lanes: Lanes | null = null) {
+  constructor(options: NetworkOptions, users: LinkUsers = { lanes: [] }) {
     const { config, node } = options;
     const { key, role, isWan, logger } = config;
     this.#options = options;
-    this.#lanes = lanes;
+    this.#users = users;
     this.#config = config;
     this.#node = node;
     this.#logger = logger;
@@ -137,10 +142,10 @@ export class Peers implements Network {
       expected: link?.expected,
       identified: (node, greeting) => {
         meshLink?.identified(node);
-        this.#lanes?.identified(greeting.link, greeting);
+        for (const lanes of this.#users.lanes) lanes.identified(greeting.link, greeting);
       },
     });
-    if (id !== undefined && proven?.role !== 'leaf') this.#lanes?.add(id, connection);
+    if (id !== undefined && proven?.role !== 'leaf') for (const lanes of this.#users.lanes) lanes.add(id, connection);
     if (id !== undefined) this.arrivals.add(id, connection, proven?.grant ?? null);
     meshLink ??= this.#mesh.accepted(connection);
   }
@@ -156,7 +161,8 @@ export class Peers implements Network {
   }
 
   membersChanged(): void {
-    this.#lanes?.membersChanged();
+    for (const lanes of this.#users.lanes) lanes.membersChanged();
+    this.#users.spaces?.membersChanged();
     // Every member would refuse a removed node, and it can get a new id only by restarting.
     if (this.#node.isRemoved) return this.#mesh.stop();
     const others = this.#node.members().filter((member) => member.node !== this.#node.id && isCurrent(member));
@@ -165,6 +171,7 @@ export class Peers implements Network {
 
   suspected(peer: string, isSuspected: boolean): void {
     this.#mesh.setSuspected(peer, isSuspected);
+    this.#users.spaces?.suspected(peer, isSuspected);
   }
 
   async listening(listening: Listening): Promise<void> {
@@ -276,7 +283,7 @@ export class Peers implements Network {
     this.#seeker?.stop();
     this.#mesh.stop();
     this.#listener?.close();
-    await Promise.all([this.#discovery?.stop(), this.#swarm?.close()]);
+    await Promise.all([this.#users.spaces?.stop(), this.#discovery?.stop(), this.#swarm?.close()]);
   }
 }
 

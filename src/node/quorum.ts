@@ -70,9 +70,12 @@ export class Quorum {
   // ---------------------------------------------------------------- writes and reads
 
   /** An arrow function, because every `Write` holds a reference to it. */
-  readonly replicate: Replicate = async (dots, { copies = 'quorum', timeoutMs = QUORUM_TIMEOUT_MS, signal, scope }) => {
+  readonly replicate: Replicate = async (
+    dots,
+    { copies = 'quorum', timeoutMs = QUORUM_TIMEOUT_MS, signal, scope, sloppy },
+  ) => {
     this.requiredCopies(copies, 'copies');
-    const ask: Ask = (deadlineMs, at) => this.#replica.awaitCopies(dots, copies, deadlineMs, at);
+    const ask: Ask = (deadlineMs, at) => this.#replica.awaitCopies(dots, copies, deadlineMs, at, sloppy);
     const outcome = await this.#request('write', ask, { timeoutMs, signal, copies });
     if (!outcome.isReached) this.requiredCopies(copies, 'copies');
     return this.#reached(outcome, 'The write is kept and will replicate.', scope);
@@ -105,8 +108,8 @@ export class Quorum {
   }
 
   #reached(outcome: Outcome, meanwhile: string, scope: Scope | undefined): Replication {
-    const { isReached, required, acknowledged, missing } = outcome;
-    if (isReached) return { acknowledged, missing };
+    const { isReached, required, acknowledged, missing, isSloppy } = outcome;
+    if (isReached) return { acknowledged, missing, ...(isSloppy && { isSloppy }) };
     const facts = { required, acknowledged, missing };
     this.#parts.logger.info({ ...logFieldsOf(scope ?? {}), ...facts }, 'quorum not reached');
     if (required === null) {

@@ -24,6 +24,8 @@ export interface Receipt {
   readonly durable: true;
   /** Ids of the members that acknowledged the write as durable. Empty if the write did not wait for other members. */
   readonly acknowledged: readonly string[];
+  /** Present if the write reached `w` only because members that do not hold its space were counted. */
+  readonly isSloppy?: true | undefined;
   /**
    * Waits until more members have stored the write durably, and resolves with their ids. See `ReplicatedOptions`.
    *
@@ -42,6 +44,8 @@ export interface ReplicatedOptions {
   readonly timeoutMs?: number | undefined;
   readonly signal?: AbortSignal | undefined;
   readonly scope?: Scope | undefined;
+  /** See `WriteOptions.sloppy`. */
+  readonly sloppy?: boolean | undefined;
 }
 
 /** Which members answered a quorum request. */
@@ -50,6 +54,8 @@ export interface Replication {
   readonly acknowledged: readonly string[];
   /** Ids of the remaining members, including those that are down or slow. */
   readonly missing: readonly string[];
+  /** See `Receipt.isSloppy`. */
+  readonly isSloppy?: true | undefined;
 }
 
 /** Waits until members have the given dots. If the dots are given as a clock, they must be this node's own. */
@@ -125,6 +131,7 @@ export class Write implements PromiseLike<Receipt> {
         this.#dots instanceof Clock
           ? receiptOfMany(this.#dots, this.#replicate, acknowledged)
           : new WriteReceipt(this.#dots, this.#replicate, acknowledged);
+      if (replication?.isSloppy) Object.assign(receipt, { isSloppy: true });
       return onDurable ? onDurable(receipt) : (receipt as unknown as Kept);
     };
     const { promise } = this.#commit;

@@ -38,6 +38,8 @@ const READS_SKETCHES = 16;
 const READS_PARTIAL = 32;
 const RESTS = 64;
 const AGREES = 128;
+const READS_SPACES = 256;
+const HAS_SPACES = 512;
 
 const CODES = {
   hello: 1,
@@ -98,6 +100,8 @@ function itemsOf(m: Message): unknown[] {
           (m.readsGone ? READS_GONE : 0) +
           (m.rests ? RESTS : 0) +
           (m.agrees ? AGREES : 0) +
+          (m.readsSpaces ? READS_SPACES : 0) +
+          (m.hasSpaces ? HAS_SPACES : 0) +
           (m.readsPartial ? READS_PARTIAL : 0) +
           (m.hasKeys ? HAS_KEYS : 0) +
           (m.readsSketches ? READS_SKETCHES : 0),
@@ -281,6 +285,8 @@ function readHello(items: Items): Hello {
     ...((flags & READS_PARTIAL) !== 0 && { readsPartial: true }),
     ...((flags & RESTS) !== 0 && { rests: true }),
     ...((flags & AGREES) !== 0 && { agrees: true }),
+    ...((flags & READS_SPACES) !== 0 && { readsSpaces: true }),
+    ...((flags & HAS_SPACES) !== 0 && { hasSpaces: true }),
     ...((flags & HAS_KEYS) !== 0 && { hasKeys: true }),
     ...((flags & READS_SKETCHES) !== 0 && { readsSketches: true }),
   };

@@ -84,8 +84,12 @@ export interface Hello {
   readonly readsPartial?: true;
   /** The sender understands `Beat.restMs`, and as a leaf repeats its request while it waits for a clock. */
   readonly rests?: true;
-  /** The sender is a member that understands agreement's messages (src/node/agreement/lanes.ts). */
+  /** The sender is a member that understands agreement's messages (src/node/lanes.ts). */
   readonly agrees?: true;
+  /** The sender is a member that understands the messages of spaces (spaces.ts). */
+  readonly readsSpaces?: true;
+  /** The sender knows that spaces are enabled. */
+  readonly hasSpaces?: true;
   /** Only with `isLone`: the sender holds keys, which would be merged into the cluster that it joins. */
   readonly hasKeys?: true;
 }

@@ -109,8 +109,10 @@ export type Effect =
       readonly link: LinkId;
       readonly node: string;
       readonly role: Role;
-      /** See `Hello.agrees`. */
+      /** See `Hello`. */
       readonly agrees?: true | undefined;
+      readonly readsSpaces?: true | undefined;
+      readonly hasSpaces?: true | undefined;
     }
   /** A member's liveness state has changed, as seen from this node. `reason` is human-readable. */
   | { readonly type: 'verdict'; readonly node: string; readonly state: PeerState; readonly reason: string }

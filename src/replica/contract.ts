@@ -262,6 +262,8 @@ export interface ReplicaCore {
   holdersOf(dots: readonly Dot[]): string[];
   /** Sets the URLs at which other nodes can dial this one. Changes are replicated. */
   announce(addresses: readonly string[], now: Now): void;
+  /** Writes this node's record now, instead of with its first write. */
+  register(now: Now): void;
   /** Stops waiting for other members: this node founds the cluster, or an operator declares it the only survivor. */
   standAlone(now: Now): void;
   /**

@@ -132,7 +132,8 @@ export class Meeting {
       readsSketches: true,
       readsPartial: true,
       rests: true,
-      ...(role === 'member' && { agrees: true }),
+      ...(role === 'member' && { agrees: true, readsSpaces: true }),
+      ...(identity.hasSpaces && { hasSpaces: true }),
       ...(introduction.isLone && this.#hasKeys() && { hasKeys: true }),
     };
     link.say(hello, this.#core.batch());
@@ -177,7 +178,8 @@ export class Meeting {
     link.heardTime(hello.wallMs, now);
     // Report this even for a duplicate link. Otherwise the dialler never learns which node has the address, and keeps
     // dialling.
-    this.#parts.effect({ type: 'identified', link: link.id, node, role: hello.role, agrees: hello.agrees });
+    const { role, agrees, readsSpaces, hasSpaces } = hello;
+    this.#parts.effect({ type: 'identified', link: link.id, node, role, agrees, readsSpaces, hasSpaces });
     if (!this.#isKept(link, link.info, now))
       return this.hangUp(link, 'Duplicate', 'The two nodes already have a link.');
     if (hello.rests === true && hello.role !== this.#core.role) link.heartbeat.allowRest();

@@ -1029,6 +1029,11 @@ export class Replica implements ReplicaCore {
     this.#cluster.announce(addresses);
   }
 
+  register(now: Now): void {
+    this.#enter(now);
+    this.#writing.ensureActor();
+  }
+
   standAlone(now: Now): void {
     this.#enter(now);
     this.#cluster.standAlone();

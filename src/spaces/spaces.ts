@@ -277,7 +277,7 @@ export class Spaces {
   }
 
   /** Throws `SpacesOff`. */
-  #checkOn(): CopyCount {
+  checkOn(): CopyCount {
     if (this.copies !== null) return this.copies;
     const stored = this.#parts.directory.size;
     if (stored > 0) throw new HearsayError('SpacesOff', RESTORED, { stored });
@@ -294,7 +294,7 @@ export class Spaces {
    * `SpaceDeleted`, or `Overloaded` if no loaded space can make room.
    */
   pin(name: string, now: Now): Pin {
-    this.#checkOn();
+    this.checkOn();
     checkSpaceName(name);
     this.setNow(now);
     const pin = this.#copies.pin(name);
@@ -304,20 +304,20 @@ export class Spaces {
 
   /** Call before a token's holder may create the space here. Throws `SpacesOff`, `InvalidSpace` or `TooManySpaces`. */
   countCreation(name: string, grant: Grant, now: Now): void {
-    this.#checkOn();
+    this.checkOn();
     checkSpaceName(name);
     this.#run(now, () => countCreation(this.#parts.context, this.#parts.directory, name, grant));
   }
 
   /** Lists one page of the cluster's spaces. Throws `SpacesOff`, and fails with `QuorumNotReached`. */
   list(prefix: string, after: string, now: Now, done: Done<NamesPage>): void {
-    this.#checkOn();
+    this.checkOn();
     this.#run(now, () => this.#operations.list(prefix, after, done));
   }
 
   /** Deletes a space for good. Throws `SpacesOff` or `InvalidSpace`, and fails with `QuorumNotReached`. */
   delete(name: string, deadlineMs: number, now: Now, done: Done<readonly string[]>): void {
-    this.#checkOn();
+    this.checkOn();
     checkSpaceName(name);
     this.#run(now, () => this.#operations.delete(name, deadlineMs, done));
   }
@@ -331,7 +331,7 @@ export class Spaces {
 
   /** Throws `SpacesOff`. */
   unreachableSlots(): number[] {
-    this.#checkOn();
+    this.checkOn();
     return this.#reads.unreachableSlots();
   }
 
@@ -381,6 +381,11 @@ export class Spaces {
     return slot.isSettled ? slot.quorums : null;
   }
 
+  /** The members that own slots: those that are up, know that spaces are enabled, and are not draining. */
+  get candidates(): readonly string[] {
+    return this.#parts.owners.candidates;
+  }
+
   /** This member's directory row of the space. */
   rowOf(name: string): Row | undefined {
     return this.#parts.directory.get(name);
@@ -388,14 +393,14 @@ export class Spaces {
 
   /** Throws `SpacesOff` or `InvalidSpace`. */
   where(name: string): SlotReport {
-    this.#checkOn();
+    this.checkOn();
     checkSpaceName(name);
     return slotReportOf(this.#parts, this.#parts.lists.of(name));
   }
 
   /** Throws `SpacesOff`. */
   placement(): PlacementReport {
-    return reportOf(this.#parts, this.#checkOn());
+    return reportOf(this.#parts, this.checkOn());
   }
 
   local(): LocalSpaces {

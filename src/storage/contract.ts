@@ -30,6 +30,8 @@ export interface Storage extends OrderedStore {
    * may return the same promise.
    */
   commit(): Promise<void>;
+  /** Resolves once every commit that has resolved is fsynced. Needed only if commits do not wait for that themselves. */
+  sync?(): Promise<void>;
   /**
    * Fails the storage as if a commit had failed with `error`. Use it when pending writes, such as half of a batch, must
    * not become durable. The memory storage cannot roll back, and only rejects further writes.

@@ -45,6 +45,7 @@ export class Drafting {
     }
     const open: Open = { draft: new Draft(this.#base), hasFailed: false, error: undefined };
     this.#open = open;
+    const wasComposing = isComposing;
     isComposing = true;
     try {
       this.#attempt(() => refuseAsynchronous(compose()));
@@ -53,7 +54,7 @@ export class Drafting {
       return open.draft.edits;
     } finally {
       this.#open = null;
-      isComposing = false;
+      isComposing = wasComposing;
       open.draft.end();
     }
   }

@@ -31,6 +31,7 @@ import { destroyStore } from './destroying.ts';
 import { Inspector } from './inspector.ts';
 import { type MemberAgreement, startAgreement } from './node-agreement.ts';
 import { asksForFiles, startFiles } from './node-files.ts';
+import { splitSpaces, startSpaces, type StoreSpaces } from './node-spaces.ts';
 import { observe } from './observation.ts';
 import { splitRules } from './rule-options.ts';
 import { serve } from './serving.ts';
@@ -49,7 +50,8 @@ import { Store } from './store.ts';
  * - listening: `PortInUse`, `PortForbidden`, `AddressUnavailable`.
  */
 export async function open(options: OpenOptions): Promise<Store> {
-  const [rules, others] = splitRules(options);
+  const [rules, withSpaces] = splitRules(options);
+  const [limits, others] = splitSpaces(withSpaces);
   const config = checkOptions(others);
   const { key, listen, dir } = config;
   // The working directory may change before `destroy`.
@@ -59,6 +61,8 @@ export async function open(options: OpenOptions): Promise<Store> {
   let peers: Peers | undefined;
   let files: FileServer | null = null;
   let agreement: MemberAgreement | null = null;
+  let spaces: StoreSpaces | null = null;
+  const memberParts = memberPartsWith(rules);
   const named = await withSavedName(config, storage);
   const vote = await loadVote(config.role === 'member' ? home : null);
   const begun = Store.begin({
@@ -66,25 +70,43 @@ export async function open(options: OpenOptions): Promise<Store> {
     storage,
     hash: sha256,
     randomBytes,
-    memberParts: memberPartsWith(rules),
+    memberParts,
     founding: key === null ? undefined : hex(derive(key.sealPsk, 'hearsay cluster 1', 16)),
     spans,
     signIn: (options.token ?? options.user) === undefined ? undefined : (...parts) => new SignIn(...parts),
     destroy: (parts, given) => destroyStore(parts, given, home === null ? undefined : () => eraseLmdb(home)),
-    hosted: ({ slot = {} }, node) => {
+    hosted: (host, node) => {
+      const { slot } = host;
       files = startFiles(slot, node, config);
       agreement = startAgreement(slot, node, { config, storage, vote });
+      spaces = startSpaces(host, node, {
+        config: named,
+        storage,
+        memberParts,
+        spans,
+        limits,
+        peers: () => (peers as Peers).status(),
+      });
     },
-    leaving: (given) => agreement?.operator.handOver(given),
+    standing: () => spaces?.standing,
+    leaving: async (given, leave) => {
+      const handing = agreement?.operator.handOver(given);
+      const rest = handing ? await handing : given;
+      await (spaces?.member.leave(rest, leave) ?? leave(rest));
+    },
     removing: (node) => agreement?.operator.checkRemoval(node),
-    closing: () => agreement?.close(),
-    network: (parts) => (peers = new Peers(parts, agreement?.driver.lanes)),
+    closing: async () => void (await Promise.all([agreement?.close(), spaces?.member.stop()])),
+    network: (parts) => {
+      const lanes = [agreement?.driver.lanes ?? [], spaces?.member.lanes ?? []].flat();
+      return (peers = new Peers(parts, { lanes, spaces: spaces?.member }));
+    },
     serve: (parts) => {
       if (listen === null) throw new Error('The store was opened without the option listen.');
       const { engine } = parts.node.subject();
       const gateway = agreement?.gateway;
       setRunningNode(parts.store, {
         gateway: gateway && (async () => gateway),
+        spaces: spaces?.member,
         links: () => parts.node.status().links,
         arrivalOf: (link) => peers?.arrivals.of(link),
         isRevoked: (_, token) => isRevoked(engine, token),

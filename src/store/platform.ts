@@ -12,6 +12,7 @@ import type { UserTokens } from '../node/user-tokens.ts';
 import type { Token, TokenClaims } from '../auth/token.ts';
 import type { Network, NetworkOptions } from '../node/network.ts';
 import type { Node } from '../node/node.ts';
+import type { ReplicaOptions } from '../replica/contract.ts';
 import type { MemberParts } from '../replica/member-parts.ts';
 import type { Config } from '../node/options.ts';
 import type { SignIn } from '../node/sign-in.ts';
@@ -19,7 +20,8 @@ import type { WaitOptions } from '../node/waiters.ts';
 import type { DestroyOptions, DestroyParts } from './destroying.ts';
 import type { Inspector, InspectorHost } from './inspector.ts';
 import type { Observable } from './observation.ts';
-import type { WritingHost } from './store-host.ts';
+import type { Standing } from './standing.ts';
+import type { StoreHost } from './store-host.ts';
 
 // A user's compiler reads every type that this file imports, and may not have Node's types.
 
@@ -66,6 +68,8 @@ export interface Platform {
   readonly randomBytes: (count: number) => Uint8Array;
   /** See `ReplicaOptions`. */
   readonly memberParts: MemberParts | null;
+  /** Makes the store one copy of a named space. See `ReplicaOptions`. */
+  readonly space?: ReplicaOptions['space'];
   /** The cluster id to use if this store founds a cluster. Undefined lets the store choose. */
   readonly founding: string | undefined;
   /** Null if tracing is off. */
@@ -90,9 +94,11 @@ export interface Platform {
   /** What a leaf remembers about members between runs, if anything. */
   readonly memory?: LeafMemory | undefined;
   /** Receives the host that the store's handles write to, and its node. */
-  readonly hosted?: ((host: WritingHost, node: Node) => void) | undefined;
-  /** Members only: passes on this node's vote, if it has one, and resolves with the options for the rest of leaving. */
-  readonly leaving?: (options: WaitOptions) => Promise<WaitOptions> | undefined;
+  readonly hosted?: ((host: StoreHost, node: Node) => void) | undefined;
+  /** Decides when the store is ready and in sync, if the default does not apply. */
+  readonly standing?: (node: Node) => Standing | undefined;
+  /** Members only: passes on this node's vote and its spaces, and then calls `leave` with the time that remains. */
+  readonly leaving?: (options: WaitOptions, leave: (options: WaitOptions) => Promise<void>) => Promise<void>;
   /** Throws if the node may not be removed. */
   readonly removing?: (node: string) => void;
   /** Called before the node closes. Must not reject. */

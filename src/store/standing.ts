@@ -106,7 +106,7 @@ export class Standing {
 
   #noticeReady(): void {
     this.#hasMet = this.#node.hasMember;
-    if (this.#hasMet) this.#readyWaiters.resolveAll();
+    if (this.isReady) this.#readyWaiters.resolveAll();
   }
 
   // ---------------------------------------------------------------- waiting
@@ -121,8 +121,7 @@ export class Standing {
   }
 
   /** See `Store.synced`. Call `moved` next, because the store may already be in sync. */
-  synced({ timeoutMs, signal }: WaitOptions): Promise<void> {
-    const mark = this.#node.markSync();
+  synced({ timeoutMs, signal }: WaitOptions, mark = this.#node.markSync()): Promise<void> {
     return this.#syncWaiters.wait(mark, { timeoutMs, signal }, () => {
       const { links } = this.#node.status();
       const text = `Not in sync with all connected peers after ${timeoutMs} ms (${linksText(links)}). Wait longer, or check status().`;

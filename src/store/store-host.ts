@@ -36,6 +36,7 @@ export interface Demand {
   readonly signal?: AbortSignal | undefined;
   readonly operationId?: string | undefined;
   readonly scope?: Scope | undefined;
+  readonly sloppy?: boolean | undefined;
 }
 
 const NO_DEMAND: Demand = {};
@@ -133,6 +134,11 @@ export class StoreHost implements Host<Write> {
 
   readonly positions = positions;
 
+  /** True while the function of this store's `batch()` runs. */
+  get isBatching(): boolean {
+    return this.#batch !== null;
+  }
+
   write(edits: readonly Edit[], demand: Demand = this.#demand): Write {
     return observed(this.slot, edits, () => this.#write(edits, demand));
   }
@@ -167,7 +173,7 @@ export class StoreHost implements Host<Write> {
     return this.#write(edits, demand);
   }
 
-  #removeMany(prefix: Path, { w, timeoutMs, signal, scope }: Demand): Write {
+  #removeMany(prefix: Path, { w, timeoutMs, signal, scope, sloppy }: Demand): Write {
     signal?.throwIfAborted();
     const copies = w === undefined ? 0 : this.#node.quorum.requiredCopies(w, 'w');
     const attributes = { 'hearsay.node': this.#node.id };
@@ -182,7 +188,7 @@ export class StoreHost implements Host<Write> {
       return write;
     }
     return write.waitingFor(
-      events.then((clock) => this.#node.quorum.replicate(clock, { copies: w, timeoutMs, signal, scope })),
+      events.then((clock) => this.#node.quorum.replicate(clock, { copies: w, timeoutMs, signal, scope, sloppy })),
     );
   }
 
@@ -223,7 +229,7 @@ export class StoreHost implements Host<Write> {
   /** ⚑ whole-batch: every check that can refuse the batch runs before anything is written. */
   #carryOutUnder(follower: BatchSpan | undefined, edits: readonly Edit[], demand: Demand, write?: Write): Write {
     if (demand === NO_DEMAND) return this.#node.write(edits, write, follower);
-    const { w, timeoutMs, signal, operationId, scope } = demand;
+    const { w, timeoutMs, signal, operationId, scope, sloppy } = demand;
     signal?.throwIfAborted();
     const copies = w === undefined ? 0 : this.#node.quorum.requiredCopies(w, 'w');
     if (
@@ -237,7 +243,7 @@ export class StoreHost implements Host<Write> {
         : this.#writeOnce(operationId, edits, { timeoutMs, signal }, write, follower);
     if (copies <= this.#node.quorum.ownCopies(w) || done.dots.length === 0) return done;
     const wait = follower?.span.child('hearsay.quorum', { attributes: { 'hearsay.copies': copies } });
-    const replication = this.#node.quorum.replicate(done.dots, { copies: w, timeoutMs, signal, scope });
+    const replication = this.#node.quorum.replicate(done.dots, { copies: w, timeoutMs, signal, scope, sloppy });
     if (wait !== undefined) follower?.alsoFor(wait, replication);
     return done.waitingFor(replication);
   }

@@ -20,6 +20,7 @@ import { importItems, type ImportResult } from '../backup/import.ts';
 import type { Coordinating } from '../coordination/coordination.ts';
 import type { Snapshot, Storage } from '../storage/contract.ts';
 import type { AgreementOperator } from '../coordination/operator.ts';
+import type { SpacesOperator, SpacesWait } from '../http/api-spaces.ts';
 import type { Sighting } from '../discovery/contract.ts';
 import type { DestroyOptions } from './destroying.ts';
 import { Emitter } from './emitter.ts';
@@ -154,6 +155,38 @@ export interface Copies {
   readonly missing: readonly string[];
 }
 
+/** As for a store. `error` also reports `SpaceDeleted`, and `closing` the closing of the handle. */
+export type SpaceEvents = Pick<StoreEvents, 'error' | 'closing' | 'flushing' | 'caughtUp' | 'presence' | 'status'>;
+
+type ReadMethods = 'watch' | 'refresh' | 'copies' | 'inspect' | 'export' | 'backup' | 'status' | 'watchStatus';
+type WriteMethods = 'with' | 'session' | 'flush' | 'import' | 'share';
+
+/**
+ * An open space, from `Store.space`. It has the data methods of a store, which act on the space's own keys. Quorums count
+ * the space's holders, and its status lists them as `members`.
+ */
+export interface Space extends Handles<Write>, Pick<Store, ReadMethods | WriteMethods>, AsyncDisposable {
+  readonly name: string;
+  /** See `Store.batch`. A write to another space inside it throws `CrossSpaceBatch`. */
+  batch(compose: (space: this) => unknown): Write;
+  /**
+   * Resolves when every connected holder has what this copy had at the time of the call, and this copy has what they
+   * had. It waits for at least one other holder, unless there is none. Throws like `Store.synced`.
+   */
+  synced(options?: SyncedOptions): Promise<void>;
+  /** True once this copy has been compared with another holder, or if there is none. */
+  readonly isReady: boolean;
+  ready(options?: SyncedOptions): Promise<void>;
+  on<Name extends keyof SpaceEvents>(name: Name, listener: (...values: SpaceEvents[Name]) => void): this;
+  once<Name extends keyof SpaceEvents>(name: Name, listener: (...values: SpaceEvents[Name]) => void): this;
+  off<Name extends keyof SpaceEvents>(name: Name, listener: (...values: SpaceEvents[Name]) => void): this;
+  /**
+   * Ends this handle's watches, waits until its writes are durable, and lets the space be unloaded. The handle then
+   * throws `StorageClosed`. Other handles of the space stay open. Idempotent.
+   */
+  close(): Promise<void>;
+}
+
 /** User keys sort after system keys. */
 const FIRST_KEY: Path = '\x02';
 
@@ -222,6 +255,7 @@ export class Store extends Handles<Write> {
       interests,
       cluster,
       founding,
+      space: platform.space,
       grant: signIn?.claims,
       pace,
       detector,
@@ -286,7 +320,7 @@ export class Store extends Handles<Write> {
       signIn,
       stranger: (sighting) => this.#emitter.emit('stranger', sighting),
     });
-    this.#standing = new Standing(config, node, platform.memory);
+    this.#standing = platform.standing?.(node) ?? new Standing(config, node, platform.memory);
     this.#export = platform.exporter(() => this.#observe());
   }
 
@@ -502,6 +536,18 @@ export class Store extends Handles<Write> {
   /** Returns a handle for a work queue with at-least-once delivery. */
   declare readonly queue: Coordinating['queue'];
 
+  // ---------------------------------------------------------------- spaces
+  // node-spaces.ts defines these, so that they add nothing to the code that web pages load.
+
+  /**
+   * Members only: opens a space, a named key space with its own clock. Its first write creates it. It never waits for
+   * the network, but at the limit of loaded spaces it waits up to `timeoutMs` (default 5,000) for one to be closed.
+   * Throws `SpacesOff`, `InvalidSpace`, `SpaceDeleted`, `Overloaded`. See docs/guides/SPACES.md.
+   */
+  declare readonly space: (name: string, options?: SpacesWait) => Promise<Space>;
+  /** Members only: enables, lists, watches and deletes spaces, and reports where they are. */
+  declare readonly spaces: SpacesOperator;
+
   // ---------------------------------------------------------------- backups
 
   /**
@@ -620,9 +666,9 @@ export class Store extends Handles<Write> {
   /**
    * Leaves the cluster and closes the store. Opening the store again rejoins the cluster.
    *
-   * A voter first hands over its vote. The node then refuses new writes, waits until every connected member has all its
-   * data and at least one of them is staying, and records its departure in the membership table. Throws `LeaveFailed` on
-   * timeout; the node then remains a member and accepts writes again.
+   * A voter first hands over its vote. The node then refuses new writes, hands over its spaces, waits until every
+   * connected member has all its data and at least one of them is staying, and records its departure in the membership
+   * table. Throws `LeaveFailed` on timeout; the node then remains a member and accepts writes again.
    */
   async leave(options: SyncedOptions = {}): Promise<void> {
     await this.#depart(options);
@@ -632,8 +678,8 @@ export class Store extends Handles<Write> {
   async #depart(options: SyncedOptions): Promise<void> {
     checkWait(options);
     this.#refuseWhenOver();
-    const handing = this.#platform.leaving?.(options);
-    await this.#standing.leave(handing ? await handing : options);
+    const leave = (given: SyncedOptions): Promise<void> => this.#standing.leave(given);
+    await (this.#platform.leaving?.(options, leave) ?? leave(options));
   }
 
   /**

@@ -40,18 +40,24 @@ export interface WriteOptions {
   readonly operationId?: string | undefined;
   /** The request id and trace context to use in logs and spans. */
   readonly scope?: Scope | undefined;
+  /**
+   * In a space: other members stand in for holders that are down, count towards `w`, and hand the write over later
+   * (hinted handoff). A quorum read may miss the write until then. Default: false.
+   */
+  readonly sloppy?: boolean | undefined;
 }
 
 export function checkWriteOptions(options: WriteOptions): Demand {
-  checkNames(options, ['w', 'timeoutMs', 'signal', 'operationId', 'scope']);
-  const { w, timeoutMs, signal, operationId, scope } = options;
+  checkNames(options, ['w', 'timeoutMs', 'signal', 'operationId', 'scope', 'sloppy']);
+  const { w, timeoutMs, signal, operationId, scope, sloppy } = options;
   const isLevel = w === undefined || typeof w === 'string' || typeof w === 'number';
   check('w', w, isLevel, "'one', 'two', 'three', 'quorum', 'all' or a number");
   checkWait({ timeoutMs, signal });
   const isId = operationId === undefined || typeof operationId === 'string';
   check('operationId', operationId, isId, 'a string of 1–128 bytes');
   checkScope(scope);
-  return { w, timeoutMs, signal, operationId, scope };
+  check('sloppy', sloppy, sloppy === undefined || typeof sloppy === 'boolean', 'true or false');
+  return { w, timeoutMs, signal, operationId, scope, sloppy };
 }
 
 export function checkWait({ timeoutMs, signal }: WaitOptions): void {

@@ -195,6 +195,11 @@ export class Watch implements AsyncIterableIterator<WatchItem, undefined> {
     this.#read();
   }
 
+  /** Internal: false once the watch has ended or failed. */
+  get isOpen(): boolean {
+    return this.#state === 'open';
+  }
+
   /** Ends the watch and discards undelivered items. Idempotent. */
   end(): void {
     this.#close('ended');

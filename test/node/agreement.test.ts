@@ -7,7 +7,7 @@ import { describe, expect, test, vi } from 'vitest';
 import { LANE_BYTE } from '../../src/agreement/contract.ts';
 import { backupSince, compact, type OpenOptions, openReadOnly, restore, type Store } from '../../src/index.ts';
 import { CALLS_MAX } from '../../src/node/agreement/gateway.ts';
-import { Lanes } from '../../src/node/agreement/lanes.ts';
+import { Lanes } from '../../src/node/lanes.ts';
 import { VIEW_KEY } from '../../src/node/agreement/saved-view.ts';
 import { VOTING_FILE, VotingFile } from '../../src/node/agreement/voting-file.ts';
 import { Node } from '../../src/node/node.ts';
@@ -354,7 +354,7 @@ describe('a lane', () => {
     const node = { meter: { bytesReceived: 0 }, hasLink: () => true, subject: () => ({ identity }) };
     const note = (what: string) => (): void => void seen.push(what);
     const events = { opened: note('opened'), received: note('received'), closed: note('closed') };
-    const lanes = new Lanes(node as unknown as Node, events);
+    const lanes = new Lanes(node as unknown as Node, { byte: LANE_BYTE, flag: 'agrees' }, events);
     const connection = {
       onMessage: note('replica'),
       onClose: () => {},

@@ -13,7 +13,14 @@ import { HearsayError, hasCode } from '../../../crdts/error.ts';
 import type { ErrorCode } from '../../../crdts/error-code.ts';
 import type { OrderedStore } from '../../../crdts/store.ts';
 import { Agreement } from '../../agreement/agreement.ts';
-import type { AgreementEffect, AgreementMachine, Command, SavedView, Ticket } from '../../agreement/contract.ts';
+import {
+  type AgreementEffect,
+  type AgreementMachine,
+  type Command,
+  LANE_BYTE,
+  type SavedView,
+  type Ticket,
+} from '../../agreement/contract.ts';
 import type { Answer, RowChange } from '../../protocol/agreement.ts';
 import type { Now } from '../../protocol/terms.ts';
 import { unreachable } from '../../protocol/unreachable.ts';
@@ -23,7 +30,7 @@ import { soon, type Timer } from '../../system/timers.ts';
 import type { Logger } from '../logger.ts';
 import { type Node, now } from '../node.ts';
 import { Waiters } from '../waiters.ts';
-import { Lanes } from './lanes.ts';
+import { Lanes } from '../lanes.ts';
 import { ViewSaver } from './saved-view.ts';
 import { type Found, NO_DISK, type VotingDisk, VotingFile } from './voting-file.ts';
 
@@ -57,6 +64,8 @@ type Result = Answer | Commanded['error'] | undefined;
 /** The longest delay that timers support. */
 const TIMER_MS_MAX = 2 ** 31 - 1;
 
+const LANE = { byte: LANE_BYTE, flag: 'agrees' } as const;
+
 export class Driver {
   readonly lanes: Lanes;
   readonly #options: DriverOptions;
@@ -89,7 +98,7 @@ export class Driver {
     this.#id = node.id;
     this.#disk = vote.disk;
     this.#saver = new ViewSaver(node, store);
-    this.lanes = new Lanes(node, {
+    this.lanes = new Lanes(node, LANE, {
       opened: (link, peer) => this.#run((machine, at) => machine.connect(link, peer, at)),
       received: (link, bytes) => this.#run((machine, at) => machine.receive(link, bytes, at)),
       closed: (link) => this.#run((machine, at) => machine.disconnect(link, at)),

@@ -51,8 +51,8 @@ export interface LmdbSettings {
   readonly isUnseen: boolean;
   /** The format to store with the first write, or null if the stored format is current. */
   readonly newFormat: string | null;
-  /** The format to store before the first key that starts with `letter`, or null if that needs no change. */
-  readonly laterFormat: { readonly letter: string; readonly format: string } | null;
+  /** The formats above the stored one, in ascending order. Each is stored before the first key with one of its letters. */
+  readonly laterFormats: readonly { readonly letters: string; readonly format: string }[];
   /** Set if the file has not been checked for corruption yet. It checks pages on demand until the full check ends. */
   readonly ahead?: LookingAhead | undefined;
   /** Runs once, after LMDB is closed. */
@@ -87,7 +87,7 @@ export class LmdbTree implements Tree {
   #isClosed = false;
   readonly #snapshots = new Set<LmdbSnapshot>();
   #writeCount = 0;
-  #isRaised = false;
+  #laterFormats: LmdbSettings['laterFormats'];
   #newFormat: string | null;
   /** Checks each page before LMDB reads it. Set until the file has been checked, and during `withPageChecks`. */
   #ahead: LookingAhead | undefined;
@@ -109,6 +109,7 @@ export class LmdbTree implements Tree {
     this.#ahead = settings.ahead;
     this.#isUnchecked = settings.ahead !== undefined;
     this.#newFormat = settings.newFormat;
+    this.#laterFormats = settings.laterFormats;
     this.#looked = this.#isUnchecked ? this.#lookThrough() : Promise.resolve();
     // If the check fails, the next write reports the error.
     this.#looked.catch(() => {});
@@ -196,10 +197,13 @@ export class LmdbTree implements Tree {
   // ---------------------------------------------------------------- writing
 
   raisesFormat(key: Key): boolean {
-    const later = this.#settings.laterFormat;
-    if (later === null || key[0] !== later.letter || this.#isRaised) return false;
-    this.#newFormat = later.format;
-    return (this.#isRaised = true);
+    for (const later of this.#laterFormats) {
+      if (!later.letters.includes(key[0] as string)) continue;
+      this.#newFormat = later.format;
+      this.#laterFormats = this.#laterFormats.slice(this.#laterFormats.indexOf(later) + 1);
+      return true;
+    }
+    return false;
   }
 
   /**

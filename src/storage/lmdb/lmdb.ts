@@ -24,6 +24,8 @@
  *     hearsay 1    no WAL; each dot-index entry is stored separately
  *     hearsay 2    the same, with a WAL that may hold data that LMDB lacks
  *     hearsay 3    an optional WAL, and grouped dot-index entries (crdts/dot-index.ts)
+ *     hearsay 4    the same, once a large counter is split (crdts/large-counters.ts)
+ *     hearsay 5    the same, once spaces are enabled (src/spaces/keys.ts)
  *
  * With `relaxed` durability, earlier builds never synced. They left a file named `relaxed` that holds the machine's
  * boot id. If the machine has rebooted since, unsynced pages may have been lost, so the data file is rejected with
@@ -118,10 +120,14 @@ export interface Lmdb {
 /** The named database that holds all data. */
 export const RECORDS = 'records';
 /** Raise it when older code could misread what newer code writes. */
-const FORMAT_VERSION = 4;
-/** A store has this format until it splits a large counter (crdts/large-counters.ts), so older releases can open it. */
+const FORMAT_VERSION = 5;
+/** A store has this format until it needs a later one, so that older releases can open it. */
 const FORMAT = 'hearsay 3';
-const SPLIT = { letter: 'n', format: `hearsay ${FORMAT_VERSION}` };
+/** The later formats, each with the first letters of the keys that need it. */
+const LATER_FORMATS = [
+  { letters: 'n', format: 'hearsay 4' },
+  { letters: 'SDP', format: 'hearsay 5' },
+];
 /** Stored as the format while a store is being built. */
 const UNFINISHED = 'hearsay unfinished';
 export const DATA_FILE = 'data.mdb';
@@ -342,6 +348,7 @@ async function openTree(
     }
     const records = openRecords(root);
     if (records === undefined) throw foreign(dir, 'it has no records');
+    const laterAt = LATER_FORMATS.findIndex((later) => later.format === format);
     return new LmdbTree(root, records, {
       dir,
       dataPath,
@@ -349,8 +356,8 @@ async function openTree(
       mapSizeMax,
       isUnseen,
       ahead,
-      newFormat: format === null || format === FORMAT || format === SPLIT.format ? null : FORMAT,
-      laterFormat: format === SPLIT.format || (format === null && isUnfinished) ? null : SPLIT,
+      newFormat: format === null || format === FORMAT || laterAt >= 0 ? null : FORMAT,
+      laterFormats: format === null && isUnfinished ? [] : LATER_FORMATS.slice(laterAt + 1),
       afterClose: async () => leave?.(),
     });
   } catch (cause) {
@@ -495,8 +502,10 @@ export async function finishLmdb(dir: string): Promise<void> {
   const lmdb = await loadLmdb(thisMachine);
   const root = lmdb.open(lmdbOptions({ dir }, thisMachine));
   try {
-    const [split] = openRecords(root)?.getKeys({ start: SPLIT.letter, limit: 1 }) ?? [];
-    writeFormat(root, split?.startsWith(SPLIT.letter) === true ? SPLIT.format : FORMAT);
+    const records = openRecords(root);
+    const isUsed = (letter: string): boolean =>
+      [...(records?.getKeys({ start: letter, limit: 1 }) ?? [])].some((key) => key.startsWith(letter));
+    writeFormat(root, LATER_FORMATS.findLast(({ letters }) => letters.split('').some(isUsed))?.format ?? FORMAT);
   } finally {
     await root.close();
   }

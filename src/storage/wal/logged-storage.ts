@@ -272,6 +272,14 @@ export class LoggedStorage implements Storage {
     return group?.promise ?? Promise.resolve();
   }
 
+  async sync(): Promise<void> {
+    this.#refuse();
+    // Without a WAL, every commit went to LMDB, which syncs. A checkpoint may still be syncing the other file.
+    if (!this.#settings.isRelaxed || this.#log === undefined) return;
+    await Promise.all([this.#files.sync(0), this.#files.sync(1)]).catch(this.#failed);
+    if (this.#failure !== undefined) throw this.#failure;
+  }
+
   /** Adds the open batch to the queue, and starts writing if the queue is idle. */
   #enqueue(): Group {
     const group = (this.#queued ??= newGroup(this.#open));

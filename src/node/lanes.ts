@@ -1,20 +1,26 @@
 /**
- * The *lane*: agreement's messages on a link between two members. They start with `LANE_BYTE` and are split off before
- * the replica sees them, so they wait neither for its send queue nor for the store's commits.
+ * A *lane*: the messages of agreement, or of spaces, on a link between two members. They start with the lane's byte and
+ * are split off before the replica sees them, so they wait neither for its send queue nor for the store's commits.
  *
- * A lane opens when the replica has accepted the peer's hello, and that hello is from a member that supports agreement.
+ * A lane opens when the replica has accepted the peer's hello, and that hello is from a member that supports the lane.
  * The peer's lane may open first, so early messages are held. They are also held while the peer is listed as having left.
  *
- * `LANE_BYTE` alone means that the sender's agreement has stopped. The receiver then treats it as disconnected.
+ * The lane's byte alone means that the sender has stopped using it. The receiver then treats it as disconnected.
  */
-import { LANE_BYTE } from '../../agreement/contract.ts';
-import type { LinkId } from '../../protocol/terms.ts';
-import { BUFFER_BYTES_MAX, type Connection } from '../../transport/contract.ts';
-import type { Node } from '../node.ts';
+import type { LinkId } from '../protocol/terms.ts';
+import { BUFFER_BYTES_MAX, type Connection } from '../transport/contract.ts';
+import type { Node } from './node.ts';
 
 /** Limits for the messages held per link. Beyond them the link is closed. */
 const HELD_BYTES_MAX = BUFFER_BYTES_MAX;
 const HELD_MAX = 1_000;
+
+export interface LaneKind {
+  /** The first byte of every message. */
+  readonly byte: number;
+  /** The flag by which a hello announces support. */
+  readonly flag: 'agrees' | 'readsSpaces';
+}
 
 export interface LaneEvents {
   opened(link: LinkId, peer: string): void;
@@ -27,18 +33,22 @@ export interface Greeting {
   readonly node: string;
   readonly role: 'member' | 'leaf';
   readonly agrees?: boolean | undefined;
+  readonly readsSpaces?: boolean | undefined;
+  readonly hasSpaces?: boolean | undefined;
 }
 
 interface Lane {
   readonly connection: Connection;
   state: 'greeting' | 'waiting' | 'open' | 'stopped' | 'unsupported';
   peer: string;
+  greeting?: Greeting;
   held: Uint8Array[];
   heldBytes: number;
 }
 
 export class Lanes {
   readonly #node: Node;
+  readonly #kind: LaneKind;
   readonly #events: LaneEvents;
   /** Links that await a hello. */
   readonly #greeting = new Map<LinkId, Lane>();
@@ -46,7 +56,8 @@ export class Lanes {
   readonly #lanes = new Map<LinkId, Lane>();
   #isStopped = false;
 
-  constructor(node: Node, events: LaneEvents) {
+  constructor(node: Node, kind: LaneKind, events: LaneEvents) {
+    this.#kind = kind;
     this.#node = node;
     this.#events = events;
   }
@@ -58,7 +69,7 @@ export class Lanes {
     const { onMessage, onClose } = connection;
     connection.onMessage = (bytes) => {
       // The replica refuses a lane's message from a peer that may not send one.
-      if (bytes[0] !== LANE_BYTE || lane.state === 'unsupported') return onMessage(bytes);
+      if (bytes[0] !== this.#kind.byte || lane.state === 'unsupported') return onMessage(bytes);
       this.#node.meter.bytesReceived += bytes.length;
       this.#take(link, lane, bytes);
     };
@@ -69,12 +80,14 @@ export class Lanes {
     };
   }
 
-  identified(link: LinkId, { node, role, agrees }: Greeting): void {
+  identified(link: LinkId, greeting: Greeting): void {
+    const { node, role } = greeting;
     const lane = this.#greeting.get(link);
     if (lane === undefined) return;
     this.#greeting.delete(link);
     lane.peer = node;
-    lane.state = role === 'member' && agrees === true ? 'waiting' : 'unsupported';
+    lane.greeting = greeting;
+    lane.state = role === 'member' && greeting[this.#kind.flag] === true ? 'waiting' : 'unsupported';
     if (lane.state === 'unsupported') lane.held = [];
     if (role !== 'member') return;
     this.#lanes.set(link, lane);
@@ -90,7 +103,7 @@ export class Lanes {
     this.prune();
     for (const [link, lane] of this.#lanes) {
       if (lane.state !== 'waiting') continue;
-      // A member that is not listed yet is joining. It must learn at once whether agreement is on.
+      // A member that is not listed yet is joining. It must learn at once whether agreement or spaces are on.
       const status = this.#node.subject().identity.nodes().get(lane.peer)?.entry.status;
       if (status === 'left' || status === 'removed') continue;
       lane.state = 'open';
@@ -105,7 +118,7 @@ export class Lanes {
     if (lane.state !== 'open') {
       lane.heldBytes += bytes.length;
       if (lane.heldBytes <= HELD_BYTES_MAX && lane.held.length < HELD_MAX) lane.held.push(bytes);
-      else lane.connection.close('TooSlow', 'Too many agreement messages arrived before the peer was accepted.');
+      else lane.connection.close('TooSlow', 'Too many messages arrived before the peer was accepted.');
     } else if (bytes.length > 1) this.#events.received(link, bytes);
     else {
       lane.state = 'stopped';
@@ -148,7 +161,13 @@ export class Lanes {
 
   #stop(lane: Lane): void {
     lane.state = 'stopped';
-    lane.connection.send(Uint8Array.of(LANE_BYTE));
+    lane.connection.send(Uint8Array.of(this.#kind.byte));
+  }
+
+  /** The hellos of the members whose lanes are open or about to open. */
+  greetings(): Greeting[] {
+    const lanes = [...this.#lanes.values()].filter(({ state }) => state === 'open' || state === 'waiting');
+    return lanes.flatMap(({ greeting }) => greeting ?? []);
   }
 
   /** Whether a member can take part, or why not. */

@@ -1,0 +1,118 @@
+/** Sets up `store.space` and `store.spaces` for a store on Node. src/node/spaces/ and space-copy.ts have the parts. */
+import { HearsayError } from '../../crdts/error.ts';
+import { isRevoked } from '../cluster/revocations.ts';
+import type { SpacesOperator, SpacesWait } from '../http/api-spaces.ts';
+import { check, checkNames, isCount } from '../node/checks.ts';
+import type { Node } from '../node/node.ts';
+import type { Config, OpenOptions } from '../node/options.ts';
+import { leavingError, MemberSpaces } from '../node/spaces/member-spaces.ts';
+import type { SpacesLimits } from '../spaces/contract.ts';
+import { isComposing } from './drafting.ts';
+import type { Platform } from './platform.ts';
+import { type CopySetting, SpaceCopy } from './space-copy.ts';
+import { Standing } from './standing.ts';
+import type { Store } from './store.ts';
+import type { StoreHost } from './store-host.ts';
+
+export interface StoreSpaces {
+  readonly member: MemberSpaces;
+  readonly standing: Standing;
+}
+
+export interface SpacesParts extends Pick<Platform, 'config' | 'storage' | 'memberParts' | 'spans'> {
+  readonly limits: Partial<SpacesLimits>;
+  readonly peers: CopySetting['peers'];
+}
+
+/** For tests: under this key, the option `spaces` takes all of `SpacesLimits`. */
+export const LIMITS = Symbol.for('hearsay.spaces.limits');
+
+/** Returns the limits of the option `spaces`, and the other options. Throws `InvalidOption`. */
+export function splitSpaces(options: OpenOptions): [limits: Partial<SpacesLimits>, others: OpenOptions] {
+  if (typeof options !== 'object' || options === null || !('spaces' in options)) return [{}, options];
+  const { spaces, ...others } = options;
+  if (spaces === undefined) return [{}, others];
+  check('spaces', spaces, typeof spaces === 'object' && spaces !== null, 'an object such as { loadedMax: 2000 }');
+  check('spaces', spaces, options.role !== 'leaf', 'omitted for a leaf, which has one space');
+  checkNames(spaces, ['loadedMax']);
+  const { loadedMax, [LIMITS]: limits = {} } = spaces as typeof spaces & { [LIMITS]?: Partial<SpacesLimits> };
+  if (loadedMax === undefined) return [limits, others];
+  check('spaces.loadedMax', loadedMax, isCount(loadedMax, 1, 1_000_000), 'an integer from 1 to 1,000,000');
+  return [{ ...limits, loadedMax }, others];
+}
+
+/** Defines `store.space` and `store.spaces`. Returns null on a leaf. */
+export function startSpaces(host: StoreHost, node: Node, parts: SpacesParts): StoreSpaces | null {
+  const { config, storage, limits } = parts;
+  const define = (space: unknown, spaces: SpacesOperator): unknown =>
+    Object.defineProperties(host.slot.store as Store, { space: { value: space }, spaces: { value: spaces } });
+  if (config.role === 'leaf') {
+    define(rejectOnLeaf, LEAF_OPERATOR);
+    return null;
+  }
+  const guard = (writer: StoreHost): void => {
+    if (member.isLeaving) throw leavingError();
+    if (!isComposing) return;
+    const hosts = [host, ...Array.from(member.loaded, (copy) => (copy as SpaceCopy).host)];
+    if (hosts.some((other) => other !== writer && other.isBatching))
+      throw new HearsayError(
+        'CrossSpaceBatch',
+        'A batch can write to only one space. Write to the other one after it.',
+      );
+  };
+  const { engine, identity } = node.subject();
+  const setting: CopySetting = {
+    ...parts,
+    guard,
+    isConnected: (peer) => member.isConnected(peer),
+    host: {
+      node: () => node.id,
+      cluster: () => node.cluster,
+      memberOf: (id) => (id === node.id ? identity.self : identity.nodes().get(id)?.entry),
+      isRevoked: (grant) => isRevoked(engine, grant),
+      isTrusted: (peer) => !member.isSuspected(peer),
+    },
+  };
+  const member: MemberSpaces = new MemberSpaces({
+    node,
+    storage,
+    logger: config.logger,
+    limits,
+    load: (...given) => new SpaceCopy(setting, ...given),
+    enabled: () => (node.guard = () => guard(host)),
+  });
+  define(async (name: string, options?: SpacesWait) => (await member.open(name, options)).store, member);
+  return { member, standing: new MemberStanding(config, node, member) };
+}
+
+/** A member is ready only once it also knows whether spaces are enabled. */
+class MemberStanding extends Standing {
+  readonly #spaces: MemberSpaces;
+  #isReady = false;
+
+  constructor(config: Config, node: Node, spaces: MemberSpaces) {
+    super(config, node);
+    this.#spaces = spaces;
+  }
+
+  override get isReady(): boolean {
+    return (this.#isReady ||= this.isAlone || (super.isReady && this.#spaces.isInformed));
+  }
+}
+
+function refuseOnLeaf(): never {
+  throw new HearsayError('InvalidOption', 'A leaf has one space. Name it with the option space of open().');
+}
+
+const rejectOnLeaf = async (): Promise<never> => refuseOnLeaf();
+
+const LEAF_OPERATOR: SpacesOperator = {
+  copies: null,
+  enable: rejectOnLeaf,
+  list: rejectOnLeaf,
+  delete: rejectOnLeaf,
+  settled: rejectOnLeaf,
+  watch: refuseOnLeaf,
+  where: refuseOnLeaf,
+  placement: refuseOnLeaf,
+};

@@ -1,0 +1,236 @@
+/** Spaces on real members in one process: the library's API, the driver and the lanes. The simulator covers faults. */
+import { describe, expect, test, vi } from 'vitest';
+import * as Y from 'yjs';
+import { collection, defineCollection, field } from '../../src/collections/index.ts';
+import { HearsayError } from '../../crdts/error.ts';
+import { HearsayProvider } from '../../src/documents/yjs.ts';
+import { filesOf } from '../../src/files/index.ts';
+import type { Space, Store } from '../../src/index.ts';
+import { live } from '../../src/live/index.ts';
+import { CopyStore } from '../../src/spaces/copy-store.ts';
+import { memoryStorage } from '../../src/storage/memory.ts';
+import { LoggedStorage } from '../../src/storage/wal/logged-storage.ts';
+import { openCluster, spacesOption } from '../support/spaces.ts';
+import { afterEachTidy, codeThrown, openStore, temporaryDir, until } from '../support/stores.ts';
+
+afterEachTidy();
+
+const code = (name: string): object => ({ code: name });
+const localOf = (store: Store) => store.spaces.placement().local;
+
+async function openSingle(options: Parameters<typeof openStore>[0] = { storage: 'memory' }): Promise<Store> {
+  const store = await openStore({ spaces: spacesOption(), ...options });
+  await store.spaces.enable();
+  return store;
+}
+
+async function using<Result>(store: Store, name: string, use: (space: Space) => Result): Promise<Awaited<Result>> {
+  const space = await store.space(name);
+  try {
+    return await use(space);
+  } finally {
+    await space.close();
+  }
+}
+
+describe('on one member', () => {
+  test('spaces are off until enabled, and bad arguments are refused', async () => {
+    const store = await openStore();
+    expect(store.spaces.copies).toBeNull();
+    await expect(store.space('a')).rejects.toMatchObject(code('SpacesOff'));
+    await expect(store.spaces.enable({ copies: 0 })).rejects.toMatchObject(code('InvalidOption'));
+    await store.spaces.enable({ copies: 2 });
+    await store.spaces.enable({ copies: 2 });
+    await expect(store.spaces.enable()).rejects.toMatchObject(code('SpacesRefused'));
+    await expect(store.space('')).rejects.toMatchObject(code('InvalidSpace'));
+    await expect(store.spaces.list({ limit: 0 })).rejects.toMatchObject(code('InvalidOption'));
+    await expect(openStore({ storage: 'memory', spaces: { loadedMax: 0 } })).rejects.toMatchObject(
+      code('InvalidOption'),
+    );
+    const leaf = await openStore({ storage: 'memory', role: 'leaf' });
+    await expect(leaf.space('a')).rejects.toMatchObject(code('InvalidOption'));
+  });
+
+  test('spaces have separate keys, and closing the store keeps writes that were not awaited', async () => {
+    const dir = temporaryDir();
+    const store = await openSingle({ dir });
+    const { cluster } = store.status();
+    const [a, b] = [await store.space('a'), await store.space('b')];
+    a.register('x').set(1);
+    b.register('x').set(2);
+    a.on('closing', () => void a.flag('last').enable());
+    expect([store.has('x'), a.register('x').get(), b.register('x').get()]).toEqual([false, 1, 2]);
+    await store.close();
+    expect(codeThrown(() => a.register('x').set(3))).toBe('StorageClosed');
+
+    const again = await openStore({ dir });
+    expect(again.status()).toMatchObject({ cluster: expect.any(String), isReady: true });
+    expect(again.status().cluster).toBe(cluster);
+    expect(await using(again, 'a', (space) => [space.register('x').get(), space.flag('last').get()])).toEqual([
+      1,
+      true,
+    ]);
+    expect(await using(again, 'b', (space) => space.synced().then(() => space.register('x').get()))).toBe(2);
+  });
+
+  test('a member with spaces never joins another cluster', async () => {
+    const [other] = (await openCluster(2)) as [Store];
+    const store = await openSingle();
+    const { cluster } = store.status();
+    store.join(other.address as string);
+    await until(() => JSON.stringify(store.status().peers).includes('ClusterMismatch'));
+    expect(store.status().cluster).toBe(cluster);
+  });
+
+  test('[list-durable] holder lists are fsynced under relaxed durability, and data is not', async () => {
+    const sync = vi.spyOn(LoggedStorage.prototype, 'sync');
+    const store = await openSingle({ dir: temporaryDir(), durability: 'relaxed' });
+    expect(sync).toHaveBeenCalled();
+    sync.mockClear();
+    await using(store, 'a', (space) => space.register('x').set(1));
+    expect(sync).not.toHaveBeenCalled();
+    sync.mockRestore();
+  });
+
+  test('[copy-actor] 200 reloads leave one actor', async () => {
+    const store = await openSingle({ storage: 'memory', spaces: { loadedMax: 1 } });
+    for (let i = 0; i < 200; i++) await using(store, i % 2 ? 'a' : 'b', (space) => space.counter('n').add(1));
+    expect(localOf(store).counts['load: opened']).toBe(200);
+    expect(await using(store, 'a', (space) => [space.counter('n').get(), space.status().actors])).toEqual([100, 1]);
+  });
+
+  test('at the limit, opening waits for a space to be closed', async () => {
+    const store = await openSingle({ storage: 'memory', spaces: { loadedMax: 2 } });
+    const [a] = [await store.space('a'), await store.space('b')];
+    await expect(store.space('c', { timeoutMs: 10 })).rejects.toMatchObject(code('Overloaded'));
+    const c = store.space('c');
+    a.register('x').set(1);
+    await a.close();
+    await (await c).close();
+    expect(await using(store, 'a', (space) => space.register('x').get())).toBe(1);
+  });
+
+  test('handles share a copy, and closing one ends only its own watches and views', async () => {
+    const store = await openSingle();
+    const [one, two] = [await store.space('a'), await store.space('a')];
+    const [ended, open, view] = [one.watch(), two.watch(), one.with({ w: 1 })];
+    await one.close();
+    expect(await ended.next()).toMatchObject({ done: true });
+    expect(codeThrown(() => view.register('x').set(1))).toBe('StorageClosed');
+    expect([one.status().state, two.status().state, two.status().sync]).toEqual(['closed', 'open', 'in sync']);
+    await two.register('x').set(2);
+    expect((await open.next()).value).toMatchObject({ key: 'x', value: 2 });
+    await two.close();
+    await until(() => localOf(store).loaded === 0);
+  });
+
+  test('a batch cannot write to a second space, but can to another store', async () => {
+    const [store, other] = [await openSingle(), await openStore()];
+    const [a, alsoA, b] = [await store.space('a'), await store.space('a'), await store.space('b')];
+    for (const [outer, inner] of [
+      [a, b],
+      [a, store],
+      [store, a],
+    ] as const) {
+      const write = (): unknown => [outer.counter('n').add(1), inner.counter('n').add(1)];
+      expect(codeThrown(() => outer.batch(write))).toBe('CrossSpaceBatch');
+      expect(codeThrown(() => outer.batch(() => inner.batch(() => inner.counter('n').add(1))))).toBe('CrossSpaceBatch');
+    }
+    await a.batch(() => [alsoA.counter('n').add(1), other.counter('n').add(1)]);
+    expect([a, b, store, other].map((each) => each.counter('n').get())).toEqual([1, 0, 0, 1]);
+  });
+
+  test('live values, collections, documents, export and import work in a space', async () => {
+    const store = await openSingle();
+    const [a, b] = [await store.space('a'), await store.space('b')];
+    const todos = collection(a, defineCollection('todos', { title: field<string>() }));
+    const seen: unknown[] = [];
+    live(a.register('x')).subscribe((value) => seen.push(value));
+    await a.register('x').set(1);
+    await until(() => seen.includes(1));
+    todos.insert({ title: 'tea' });
+    const doc = new Y.Doc();
+    new HearsayProvider(a, 'doc', doc);
+    doc.getText().insert(0, 'hello');
+    const items = [];
+    for await (const item of a.export()) items.push(item);
+    await b.import(items);
+    expect([...b.keys()]).toEqual([...a.keys()]);
+    expect([...b.keys()]).toHaveLength(3);
+    expect([...store.keys()]).toEqual([]);
+    expect(codeThrown(() => filesOf(a as unknown as Store))).toBe('InvalidOption');
+  });
+
+  test('a failure in one space fails only that space, and it reopens with its committed data', async () => {
+    const store = await openSingle();
+    const [a, b] = [await store.space('a'), await store.space('b')];
+    await a.register('x').set(1);
+    const failed = new Promise((resolve) => a.on('error', resolve));
+    const lost = a.register('x').set(2);
+    vi.spyOn(CopyStore.prototype, 'put').mockImplementationOnce(() => {
+      throw new Error('a bug');
+    });
+    expect(() => a.register('y').set(1)).toThrow('a bug');
+    vi.restoreAllMocks();
+    await expect(lost).rejects.toMatchObject(code('StorageFailed'));
+    expect(await failed).toMatchObject(code('StorageFailed'));
+    await Promise.all([b.register('x').set(3), store.register('x').set(4)]);
+    expect(await using(store, 'a', (space) => space.register('x').get())).toBe(1);
+    expect(codeThrown(() => a.register('x').get())).toBe('StorageFailed');
+  });
+
+  test('a failure of the shared storage fails every space', async () => {
+    const storage = memoryStorage();
+    const store = await openSingle({ storage });
+    store.on('error', () => {});
+    const [a, b] = [await store.space('a'), await store.space('b')];
+    vi.spyOn(storage, 'commit').mockRejectedValueOnce(new HearsayError('StorageFull', 'The disk is full.'));
+    await expect(a.register('x').set(1)).rejects.toMatchObject(code('StorageFull'));
+    expect(codeThrown(() => b.register('x').set(1))).toBe('StorageFull');
+    await expect(store.space('c')).rejects.toMatchObject(code('StorageFull'));
+  });
+});
+
+describe('in a cluster', () => {
+  const NAMES = Array.from({ length: 12 }, (_, i) => `team:${String(i).padStart(2, '0')}`);
+
+  const fill = (store: Store): Promise<unknown> =>
+    Promise.all(
+      NAMES.map((name) => using(store, name, (space) => space.with({ w: 'quorum' }).register('x').set(name))),
+    );
+
+  test('spaces sync, also after their channels were idle; list, watch and delete cover the cluster', async () => {
+    const [a, b] = (await openCluster(2, { limits: { idleMs: 100 } })) as [Store, Store];
+    const changes = b.spaces.watch({ prefix: 'team:00' })[Symbol.asyncIterator]();
+    await fill(a);
+    expect((await changes.next()).value).toEqual({ name: 'team:00', isDeleted: false });
+    const first = await b.spaces.list({ prefix: 'team:', limit: 5 });
+    const rest = await b.spaces.list({ prefix: 'team:', after: first.next as string });
+    expect([first.names, rest]).toEqual([NAMES.slice(0, 5), { names: NAMES.slice(5), next: null }]);
+
+    const [here, there] = [await a.space('team:00'), await b.space('team:00')];
+    await until(() => localOf(b).loaded === 1 && there.status().links.length === 0);
+    expect(there.status().sync).toBe('in sync');
+    await there.synced();
+    here.counter('n').add(1);
+    await here.synced();
+    expect(there.counter('n').get()).toBe(1);
+
+    const session = await here.session();
+    await session.counter('n').add(1);
+    const token = await session.token();
+    expect((await there.session({ token })).counter('n').get()).toBe(2);
+    await expect(b.session({ token })).rejects.toMatchObject(code('InvalidSession'));
+
+    const ended = there
+      .watch()
+      .next()
+      .catch((error: unknown) => error);
+    await a.spaces.delete('team:00');
+    expect(await ended).toMatchObject(code('SpaceDeleted'));
+    for (const space of [here, there]) expect(codeThrown(() => space.counter('n').get())).toBe('SpaceDeleted');
+    await expect(b.space('team:00')).rejects.toMatchObject(code('SpaceDeleted'));
+    expect((await changes.next()).value).toEqual({ name: 'team:00', isDeleted: true });
+    expect((await b.spaces.list()).names).toEqual(NAMES.slice(1));
+  });
+});
