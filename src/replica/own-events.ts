@@ -64,6 +64,8 @@ export class OwnEvents {
   }
 
   #noteWentBack(actor: Actor): void {
+    // A member erases its copy of a space, and may fetch it again with its own earlier events.
+    if (this.#core.space !== undefined && this.#core.role === 'member') return;
     if (!this.#wentBack)
       this.#core.log(
         'warn',

@@ -67,7 +67,8 @@ export class Comparing {
     const { directory, lists, owners } = this.#parts;
     owners.merge(summary);
     const differs = lists.hashes().map((hash, group) => hash !== summary.lists[group]);
-    for (const slot of lists.slots) if (differs[slot.number % LIST_GROUPS] === true) lists.send(peer, slot);
+    const doubted = lists.slots.filter(({ number }) => differs[number % LIST_GROUPS]);
+    lists.repair(peer, doubted);
     const shared = this.#sharedWith(peer);
     if (!differs.includes(true) && this.#sumOf(shared) === summary.sums)
       for (const slot of shared) lists.compared(slot, peer.node);

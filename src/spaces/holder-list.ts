@@ -35,7 +35,9 @@ export const nextVersion = (entry: { readonly version: number } | undefined): nu
 const compareEntries = (a: HolderEntry, b: HolderEntry): number =>
   a.version - b.version ||
   HOLDER_STATES.indexOf(b.state) - HOLDER_STATES.indexOf(a.state) ||
-  Number(a.noted.join() > b.noted.join()) - Number(a.noted.join() < b.noted.join());
+  (a.noted.length + b.noted.length === 0 ? 0 : compareTexts(a.noted.join(), b.noted.join()));
+
+const compareTexts = (a: string, b: string): number => Number(a > b) - Number(a < b);
 
 export const isSameList = (a: HolderList, b: HolderList): boolean =>
   a.length === b.length &&

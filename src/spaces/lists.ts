@@ -78,6 +78,8 @@ export class Lists {
   readonly #context: Context;
   /** Per peer: the slots to send once they are settled, and whether to ask for its list in return. */
   readonly #unsent = new Map<Peer, Map<Slot, boolean>>();
+  /** Per link, from its first summary on: the list of each slot that was last sent or shown on it. */
+  readonly #exchanged = new WeakMap<Peer, Map<Slot, HolderList>>();
   #isSendDue = false;
 
   constructor(parts: ListsParts) {
@@ -152,9 +154,10 @@ export class Lists {
     if (own !== undefined && own !== entryOf(slot.list, own.node)) this.#refute(slot, merged, own);
     else if (merged !== slot.list) this.#set(slot, merged);
     if (!isSameList(slot.list, list)) {
-      this.send(peer, slot);
+      if (this.#exchanged.get(peer)?.get(slot) !== slot.list) this.send(peer, slot);
       return false;
     }
+    this.#exchanged.get(peer)?.set(slot, slot.list);
     if (!slot.confirmed.has(peer.node)) {
       slot.confirmed.add(peer.node);
       this.#parts.confirmed(slot);
@@ -215,13 +218,26 @@ export class Lists {
     this.#isSendDue ||= slot.isSettled;
   }
 
+  /**
+   * Sends the lists that a summary has cast doubt on, except those that have crossed this link already. During a large
+   * move every summary differs, and repeating all lists each time would crowd out the data.
+   */
+  repair(peer: Peer, slots: readonly Slot[]): void {
+    const exchanged = this.#exchanged.get(peer) ?? new Map<Slot, HolderList>();
+    this.#exchanged.set(peer, exchanged);
+    for (const slot of slots) if (exchanged.get(slot) !== slot.list) this.send(peer, slot);
+  }
+
   advance(): void {
     if (!this.#isSendDue) return;
     this.#isSendDue = false;
     for (const [peer, slots] of this.#unsent) {
       for (const isAsked of [false, true]) {
         const due = [...slots.keys()].filter((slot) => slot.isSettled && slots.get(slot) === isAsked);
-        for (const slot of due) slots.delete(slot);
+        for (const slot of due) {
+          slots.delete(slot);
+          this.#exchanged.get(peer)?.set(slot, slot.list);
+        }
         say(peer, due, isAsked);
       }
       if (slots.size === 0 || peer.isClosed) this.#unsent.delete(peer);

@@ -10,13 +10,16 @@ import { live } from '../../src/live/index.ts';
 import { CopyStore } from '../../src/spaces/copy-store.ts';
 import { memoryStorage } from '../../src/storage/memory.ts';
 import { LoggedStorage } from '../../src/storage/wal/logged-storage.ts';
-import { openCluster, spacesOption } from '../support/spaces.ts';
+import { allSettled, holdersOf, openCluster, openMember, spacesOption } from '../support/spaces.ts';
 import { afterEachTidy, codeThrown, openStore, temporaryDir, until } from '../support/stores.ts';
 
 afterEachTidy();
 
 const code = (name: string): object => ({ code: name });
 const localOf = (store: Store) => store.spaces.placement().local;
+const idOf = (store: Store): string => store.status().node;
+const has = (store: Store, name: string): boolean =>
+  (store.spaces as unknown as { has(name: string): boolean }).has(name);
 
 async function openSingle(options: Parameters<typeof openStore>[0] = { storage: 'memory' }): Promise<Store> {
   const store = await openStore({ spaces: spacesOption(), ...options });
@@ -199,6 +202,17 @@ describe('in a cluster', () => {
       NAMES.map((name) => using(store, name, (space) => space.with({ w: 'quorum' }).register('x').set(name))),
     );
 
+  async function expectOnOwners(stores: readonly Store[]): Promise<void> {
+    await allSettled(stores);
+    for (const name of NAMES) {
+      const { holders } = holdersOf(stores, name);
+      expect(holders).toHaveLength(3);
+      await until(() => holders.every((store) => has(store, name)));
+      expect(stores.filter((store) => has(store, name))).toEqual(holders);
+      for (const store of holders) expect(await using(store, name, (space) => space.register('x').get())).toBe(name);
+    }
+  }
+
   test('spaces sync, also after their channels were idle; list, watch and delete cover the cluster', async () => {
     const [a, b] = (await openCluster(2, { limits: { idleMs: 100 } })) as [Store, Store];
     const changes = b.spaces.watch({ prefix: 'team:00' })[Symbol.asyncIterator]();
@@ -232,5 +246,87 @@ describe('in a cluster', () => {
     await expect(b.space('team:00')).rejects.toMatchObject(code('SpaceDeleted'));
     expect((await changes.next()).value).toEqual({ name: 'team:00', isDeleted: true });
     expect((await b.spaces.list()).names).toEqual(NAMES.slice(1));
+  });
+
+  test('a member that restarts loads only the spaces that it missed', async () => {
+    const dir = temporaryDir();
+    const limits = { scrubMs: 60_000, dueMs: 60_000 };
+    const [a, b] = (await openCluster(2, { limits, each: (i) => (i === 1 ? { dir } : {}) })) as [Store, Store];
+    await fill(a);
+    await until(() => localOf(a).loaded + localOf(b).loaded === 0);
+    await b.close();
+    await using(a, 'team:03', (space) => space.register('x').set('new'));
+    const again = await openMember({ dir, limits }, [a]);
+    expect((await again.spaces.watch()[Symbol.asyncIterator]().next()).value).toMatchObject({ name: 'team:03' });
+    await allSettled([a, again]);
+    const loads = Object.entries(localOf(again).counts).filter(([name]) => name.startsWith('load: '));
+    expect(loads).toEqual([[expect.any(String), 1]]);
+  });
+
+  test('a guest copy reads, writes and is erased; a sloppy write reaches a holder that returns', async () => {
+    const dirs = [temporaryDir(), temporaryDir(), temporaryDir()];
+    const stores = await openCluster(3, { copies: 2, each: (i) => ({ dir: dirs[i], durability: 'relaxed' }) });
+    const { holders, others } = holdersOf(stores, 'a');
+    const [up, down, guest] = [...holders, ...others] as [Store, Store, Store];
+    await using(up, 'a', (space) => space.register('x').set(1));
+    await using(guest, 'a', async (space) => {
+      await space.synced();
+      expect(space.register('x').get()).toBe(1);
+      const { acknowledged, isSloppy } = await space.with({ w: 'all' }).register('x').set(2);
+      expect([acknowledged.toSorted(), isSloppy]).toEqual([holders.map(idOf).toSorted(), undefined]);
+      expect(codeThrown(() => space.with({ w: 3 }).register('x').set(3))).toBe('QuorumImpossible');
+    });
+    await until(() => !has(guest, 'a'));
+
+    await down.close();
+    await using(up, 'a', async (space) => {
+      await expect(space.with({ w: 2, timeoutMs: 50 }).register('x').set(3)).rejects.toMatchObject(
+        code('QuorumNotReached'),
+      );
+      expect(await space.with({ w: 2, sloppy: true }).register('x').set(4)).toMatchObject({ isSloppy: true });
+    });
+    await up.close();
+    const back = await openMember({ dir: dirs[stores.indexOf(down)] }, [guest]);
+    await using(back, 'a', (space) => until(() => space.register('x').get() === 4));
+  });
+
+  test('[leave-spaces] spaces end on exactly their owners after a join, a leave and a removal', async () => {
+    const stores = await openCluster(3, { copies: 3 });
+    const [a, b] = stores as [Store, Store, Store];
+    await fill(a);
+    await expect(b.leave()).rejects.toMatchObject(code('LeaveFailed'));
+    for (const name of ['m3', 'm4']) {
+      const joined = await openMember({ name }, stores);
+      await joined.ready();
+      expect(joined.spaces.copies).toBe(3);
+      stores.push(joined);
+    }
+    await expectOnOwners(stores);
+
+    const space = await b.space('last');
+    space.register('x').set(1);
+    const left = b.leave();
+    expect(codeThrown(() => space.register('x').set(2))).toBe('Leaving');
+    await left;
+    stores.splice(1, 1);
+    await expectOnOwners(stores);
+    expect(await using(a, 'last', (each) => each.refresh('x').then(() => each.register('x').get()))).toBe(1);
+
+    const lost = stores.pop() as Store;
+    await lost.close();
+    await a.remove(idOf(lost), { isForced: true });
+    await until(() =>
+      stores.every((store) => store.spaces.placement().members.every(({ node }) => node !== idOf(lost))),
+    );
+    await expectOnOwners(stores);
+  }, 60_000);
+
+  test('a leave that runs out of time is undone', async () => {
+    const [a, b] = (await openCluster(2, { copies: 1 })) as [Store, Store];
+    await b.close();
+    const space = await a.space('a');
+    await expect(a.leave({ timeoutMs: 20 })).rejects.toMatchObject(code('LeaveFailed'));
+    await Promise.all([space.register('x').set(1), a.register('x').set(1)]);
+    await until(() => a.spaces.placement().members.every(({ owned, draining }) => owned > 0 && draining === 0));
   });
 });
