@@ -142,6 +142,7 @@ export interface ApiItem {
 
 export interface ApiStore extends ApiPlaces {
   readonly agreement?: AgreementOperator;
+  readonly spaces?: object;
   inspect(): ApiInspector;
   /**
    * Streams a backup file of what was durable at one instant. `since` names an earlier backup, for an incremental one.

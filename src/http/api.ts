@@ -32,7 +32,6 @@ import { type Reply, refusalOf } from './reply.ts';
 import { BodyReader, invalidRequest, segmentsOf } from './request.ts';
 import type { Body, Context, Headers } from './route.ts';
 import { isOfApi } from './routes.ts';
-import { runningNodeOf } from './running-node.ts';
 import { refuse, send } from './sending.ts';
 import type { Slot } from './slots.ts';
 import { NotRun } from './spaces/dispatch.ts';
@@ -58,8 +57,10 @@ export interface ApiOptions extends Partial<Pick<Context, 'leave' | 'metrics' | 
   readonly meter?: HttpMeter | undefined;
   /** Returns true if the node was removed from its cluster. Responses to writes then carry a warning. */
   readonly isRemoved?: (() => boolean) | undefined;
-  /** Returns the named spaces. Default: those of the store's running node. */
+  /** Returns the named spaces. Default: those of the store, if it is a member. */
   readonly spaces?: (() => ApiSpaces | undefined) | undefined;
+  /** Whether the store has write rules. */
+  readonly hasRules?: boolean | undefined;
   /** Traces requests. */
   readonly spans?: Spans | null | undefined;
 }
@@ -123,7 +124,8 @@ export function createApi(store: ApiStore, options: ApiOptions = {}): Api {
   const { logger, authority = null, cors = [], files, loadConsole, meter, spans = null } = options;
   const pipeline = new Pipeline({
     store,
-    spaces: options.spaces ?? (() => (runningNodeOf(store) as { spaces?: ApiSpaces } | undefined)?.spaces),
+    spaces: options.spaces ?? (() => spacesOfMember(store)),
+    hasRules: options.hasRules === true,
     admission: { authority, origins: cors },
     spans,
     isRemoved: options.isRemoved,
@@ -359,6 +361,10 @@ export function createApi(store: ApiStore, options: ApiOptions = {}): Api {
     close: () => pipeline.close(underWay),
   };
 }
+
+/** On a leaf, `store.spaces` has only the operator's methods, and they all throw. */
+const spacesOfMember = ({ spaces }: ApiStore): ApiSpaces | undefined =>
+  spaces !== undefined && 'route' in spaces ? (spaces as ApiSpaces) : undefined;
 
 /** Returns the signal that cancels waits for other members when the client disconnects or the node shuts down. */
 function signalOf(slot: Slot, response: ServerResponse): AbortSignal {

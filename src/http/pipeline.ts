@@ -75,6 +75,7 @@ type SentBody = RawBody | { readonly json: Body };
 export interface PipelineParts extends Pick<Context, 'leave' | 'metrics' | 'invitations' | 'userTokens'> {
   readonly store: ApiStore;
   readonly spaces: () => ApiSpaces | undefined;
+  readonly hasRules: boolean;
   readonly admission: Admission;
   readonly spans: Spans | null;
   readonly isRemoved?: (() => boolean) | undefined;
@@ -113,7 +114,7 @@ export class Pipeline {
     const sent = route.body && (await visit.body(route.needs === 'nobody' ? STRANGERS_BODY_BYTES_MAX : undefined));
     const body = sent === undefined ? {} : 'json' in sent ? sent.json : decodeBody(sent);
     if (route.body !== undefined) checkBody(body, route.body);
-    const { store, isRemoved } = this.#parts;
+    const { store, isRemoved, hasRules } = this.#parts;
     const mayWrite = route.method !== 'GET' && (route.needs === 'write' || route.needs === 'admin');
     if (mayWrite && isRemoved?.() === true) told['hearsay-warning'] = REMOVED_WARNING;
     const context = this.#context;
@@ -134,7 +135,7 @@ export class Pipeline {
       context,
     };
     if (route.scope !== 'space' || space === undefined) return replyOf(await route.handle(call), mediaOf(route));
-    const request = { spaces: spacesOf(call), space, route, call, isForwarded, url: visit.url };
+    const request = { spaces: spacesOf(call), space, route, call, isForwarded, hasRules, url: visit.url };
     return replyOf(await answerInSpace({ ...request, body: () => sent && rawOf(sent) }), mediaOf(route));
   }
 

@@ -34,7 +34,7 @@ import { asksForFiles, startFiles } from './node-files.ts';
 import { splitSpaces, startSpaces, type StoreSpaces } from './node-spaces.ts';
 import { observe } from './observation.ts';
 import { splitRules } from './rule-options.ts';
-import { serve } from './serving.ts';
+import { answerForwarded, serve } from './serving.ts';
 import { opened } from './observer.ts';
 import { Store } from './store.ts';
 
@@ -87,6 +87,7 @@ export async function open(options: OpenOptions): Promise<Store> {
         limits,
         peers: () => (peers as Peers).status(),
       });
+      if (spaces !== null) answerForwarded(spaces.member, () => slot.store as Store, { logger: config.logger, spans });
     },
     standing: () => spaces?.standing,
     leaving: async (given, leave) => {
@@ -114,6 +115,7 @@ export async function open(options: OpenOptions): Promise<Store> {
       return serve(parts, {
         where: listen,
         config,
+        hasRules: rules.length > 0,
         accept: (connection, url) => {
           const server = asksForFiles(url) ? files : asksForAgreement(url) ? agreement?.server : null;
           (server ?? peers)?.accept(connection);

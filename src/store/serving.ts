@@ -8,11 +8,13 @@
 import type { Server } from 'node:http';
 import { fileURLToPath } from 'node:url';
 import { isRevoked } from '../cluster/revocations.ts';
-import { type Api, createApi } from '../http/api.ts';
+import { type Api, type ApiOptions, type ApiStore, createApi } from '../http/api.ts';
+import type { ApiSpaces } from '../http/api-spaces.ts';
 import { refusalOfUpgrade } from '../http/browsers.ts';
 import { type Certificate, readCertificate } from '../http/certificate.ts';
 import type { ConsoleFiles } from '../http/console.ts';
 import type { Files } from '../http/files.ts';
+import { runningNodeOf } from '../http/running-node.ts';
 import { answerWithoutUpgrade, closeHttpServer, createHttpServer, listen } from '../http/server.ts';
 import { watchSockets } from '../http/sockets.ts';
 import { HttpMeter } from '../telemetry/http-meter.ts';
@@ -33,6 +35,7 @@ const CONSOLE_CONNECTIONS_MAX = 512;
 export interface ServingOptions {
   readonly where: ListenConfig;
   readonly config: Config;
+  readonly hasRules: boolean;
   /** Called when a peer connects, with the URL of its request. */
   readonly accept: (connection: Connection, url?: string) => void;
 }
@@ -40,7 +43,7 @@ export interface ServingOptions {
 /** Throws `PortInUse`, `PortForbidden`, `AddressUnavailable`, or a certificate error. */
 export async function serve(
   { store, node, leave, metrics }: ServingParts,
-  { where, config, accept }: ServingOptions,
+  { where, config, hasRules, accept }: ServingOptions,
 ): Promise<Served> {
   const { host, port, connectionsMax, tls, cors, serve: dir } = where;
   const { logger, key } = config;
@@ -62,7 +65,9 @@ export async function serve(
     leave,
     invitations,
     isRemoved: () => node.isRemoved,
+    hasRules,
   });
+  runningNodeOf(store)?.spaces?.onTunnel('http', (channel) => api.accept(channel));
   const certificate = tls === null ? undefined : readCertificate(tls.cert, tls.key);
   const withConsole = { ...api, handle: api.handleWithConsole };
   const server = createHttpServer(where.console === true ? withConsole : api, certificate);
@@ -91,6 +96,12 @@ export async function serve(
   Object.defineProperty(store, 'consolePort', { value: consolePort });
   logger.info({ ...listening, consolePort }, 'listening');
   return { ...listening, meter, sync, invitations, close };
+}
+
+/** Answers the requests that other members forward, on a member that has no server. `serve` replaces this handler. */
+export function answerForwarded(spaces: ApiSpaces, store: () => ApiStore, options: ApiOptions): void {
+  let api: Api | undefined;
+  spaces.onTunnel('http', (channel) => (api ??= createApi(store(), options)).accept(channel));
 }
 
 /** Serves the console and the API, but no app and no peers. */

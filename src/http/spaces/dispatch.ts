@@ -19,6 +19,8 @@ const HOLDER_CHECK_MS = 1_000;
 export interface SpaceRequest extends Forwarding {
   /** Whether another member has forwarded the request. */
   readonly isForwarded: boolean;
+  /** Whether the store has write rules. */
+  readonly hasRules: boolean;
 }
 
 /** The answer to a forwarded request that this member has not run, and that another holder may take. */
@@ -30,10 +32,9 @@ export class NotRun extends HearsayError {
 
 export async function answerInSpace(request: SpaceRequest): Promise<Answer> {
   const { spaces, space, isForwarded } = request;
-  if (isForwarded && spaces.copies === null) throw new NotRun();
+  if (isForwarded && !isServing(spaces, space, ['SpaceDeleted'])) throw new NotRun();
   const { isHere, nodes } = spaces.route(space);
   if (isHere) return answerHere(request, false);
-  if (isForwarded) throw new NotRun();
   const answer = await forward(request, nodes);
   if (answer !== undefined) return answer;
   // The space may have moved while the holders were asked.
@@ -43,11 +44,16 @@ export async function answerInSpace(request: SpaceRequest): Promise<Answer> {
   return (await forward(request, others)) ?? storeHint(request);
 }
 
-/** A guest copy cannot replace or remove what it has not seen. Throws `SpaceUnavailable`. */
+/**
+ * A guest copy cannot replace or remove what it has not seen. A write rule or a quota would check the write against an
+ * empty space, and so allow too much. Throws `SpaceUnavailable`.
+ */
 function storeHint(request: SpaceRequest): Promise<Answer> {
-  const { space, route, call } = request;
-  if (route.isBlind?.(call) !== true) {
-    const why = isWrite(route) ? 'This write depends on earlier values, so it cannot be stored as a hint. ' : '';
+  const { space, route, call, hasRules } = request;
+  if (route.isBlind?.(call) !== true || hasRules || call.caller.token?.quotaBytes !== undefined) {
+    const why = isWrite(route)
+      ? 'This write, or its rule or quota, depends on earlier values, so it cannot be stored as a hint. '
+      : '';
     throw spaceUnavailable(space, `${why}Retry when a holder is back.`);
   }
   if (call.query.flag('sloppy')) return answerHere(request, true);
@@ -78,12 +84,12 @@ async function answerHere({ spaces, space, route, call }: SpaceRequest, isHint: 
   }
 }
 
-function isServing(spaces: ApiSpaces, space: string): boolean {
+/** False too if the space was deleted, spaces are off here, or the store has closed. Errors with `thrown` codes pass. */
+function isServing(spaces: ApiSpaces, space: string, thrown: readonly string[] = []): boolean {
   try {
     return spaces.route(space).isHere;
   } catch (error) {
-    // The space was deleted, or the store has closed. A client that resumes gets that error.
-    if (error instanceof HearsayError) return false;
+    if (error instanceof HearsayError && !thrown.includes(error.code)) return false;
     throw error;
   }
 }

@@ -25,7 +25,10 @@ import {
 } from './wire.ts';
 
 /** The codes with which a member closes a tunnel without running its request. */
-const REFUSALS: ReadonlySet<string | undefined> = new Set([NOT_RUN, 'SpacesOff']);
+const REFUSALS: ReadonlySet<string | undefined> = new Set([NOT_RUN, 'Refused', 'SpacesOff']);
+
+/** The interval at which a waiting read checks whether its holder is suspected. */
+const SUSPICION_CHECK_MS = 250;
 
 /** The memory limit for the bodies of all requests that this process is forwarding. */
 const BODIES_BYTES_MAX = 64 * 2 ** 20;
@@ -63,12 +66,17 @@ async function tryEach(forwarding: Forwarding, nodes: readonly string[], body?: 
   const isRepeatable = route.headers?.[OPERATION_HEADER] !== undefined && call.headers[OPERATION_HEADER] !== undefined;
   const signal = call.signal();
   let mayHaveRun = false;
-  for (const node of nodes) {
+  for (const [index, node] of nodes.entries()) {
     signal.throwIfAborted();
     const channel = spaces.tunnel(node, 'http', new Uint8Array());
     if (channel === undefined) continue;
     const exchange = new Exchange(new Tunnel(channel), forwarding, signal);
-    const answer = await exchange.start(body);
+    // A frozen holder keeps its link for a long time. A read need not wait for that.
+    const giveUp = (): void => {
+      if (!isWrite(route) && isOvertaken(forwarding, node, nodes.slice(index + 1))) exchange.end();
+    };
+    const timer = setInterval(giveUp, SUSPICION_CHECK_MS);
+    const answer = await exchange.start(body).finally(() => clearInterval(timer));
     if (answer !== undefined) return answer;
     mayHaveRun ||= isWrite(route) && exchange.mayHaveRun;
     if (mayHaveRun && !isRepeatable) break;
@@ -77,6 +85,17 @@ async function tryEach(forwarding: Forwarding, nodes: readonly string[], body?: 
   if (!mayHaveRun) return undefined;
   const text = `The connection to a holder of the space ${JSON.stringify(space)} ended before it answered. The write may have been applied.`;
   throw new HearsayError('OutcomeUnknown', `${text} Read the key, or retry with the same idempotency key.`, { space });
+}
+
+/** Whether one of the `untried` holders is now preferred to `node`, which means that `node` is suspected. */
+function isOvertaken({ spaces, space }: Forwarding, node: string, untried: readonly string[]): boolean {
+  try {
+    const { nodes } = spaces.route(space);
+    return nodes.slice(0, Math.max(0, nodes.indexOf(node))).some((other) => untried.includes(other));
+  } catch {
+    // The space was deleted or the store has closed. Either ends the request by itself.
+    return false;
+  }
 }
 
 /** One attempt at one holder. */
@@ -91,11 +110,11 @@ class Exchange {
     this.#tunnel = tunnel;
     this.#forwarding = forwarding;
     this.#signal = signal;
-    signal.addEventListener('abort', this.#end);
+    signal.addEventListener('abort', this.end);
   }
 
-  readonly #end = (): void => {
-    this.#signal.removeEventListener('abort', this.#end);
+  readonly end = (): void => {
+    this.#signal.removeEventListener('abort', this.end);
     this.#tunnel.close(CANCELLED);
   };
 
@@ -108,7 +127,7 @@ class Exchange {
       this.mayHaveRun = isSent && !REFUSALS.has(this.#tunnel.closedAs);
       return answer;
     } finally {
-      if (answer === undefined || 'raw' in answer) this.#end();
+      if (answer === undefined || 'raw' in answer) this.end();
     }
   }
 
@@ -152,7 +171,7 @@ class Exchange {
   /** As with a local response, an abort ends events quietly, but must not make bytes look complete. */
   #stream<Item>(itemOf: (message: Message) => Item, endsQuietly: boolean): AsyncIterableIterator<Item> {
     const end = async (): Promise<IteratorResult<Item>> => {
-      this.#end();
+      this.end();
       return { done: true, value: undefined };
     };
     const next = async (): Promise<IteratorResult<Item>> => {
@@ -163,7 +182,7 @@ class Exchange {
         if (this.#signal.aborted || this.#tunnel.closedAs === DONE) return await end();
         throw spaceUnavailable(this.#forwarding.space, 'Retry the request.');
       } catch (error) {
-        this.#end();
+        this.end();
         throw error;
       }
     };
