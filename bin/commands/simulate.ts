@@ -4,12 +4,15 @@ import {
   type AgreementSimulationReport,
   formatAgreementReport,
   formatReport,
+  formatSpacesReport,
   parseSchedule,
   PROFILE_NAMES,
   type ProfileName,
   type Report,
   simulate as run,
   simulateAgreement,
+  simulateSpaces,
+  SPACES_PROFILES,
 } from '../../src/testing/index.ts';
 import { EXIT, usageFailure } from '../failure.ts';
 import { print, printJson } from '../output.ts';
@@ -22,6 +25,7 @@ export interface SimulateOptions {
   readonly profile?: ProfileName;
   readonly schedule?: string;
   readonly agreement?: boolean;
+  readonly spaces?: boolean;
   readonly json?: boolean;
 }
 
@@ -29,8 +33,8 @@ export interface SimulateOptions {
 const SEEDS = 2 ** 31;
 
 export async function simulate(options: SimulateOptions): Promise<void> {
-  const { seed, runs, seconds, profile, schedule, agreement, json } = options;
-  const profiles: readonly string[] = agreement ? AGREEMENT_PROFILES : PROFILE_NAMES;
+  const { seed, runs, seconds, profile, schedule, agreement, spaces, json } = options;
+  const profiles: readonly string[] = agreement ? AGREEMENT_PROFILES : spaces ? SPACES_PROFILES : PROFILE_NAMES;
   if (profile !== undefined && !profiles.includes(profile)) {
     throw usageFailure(`Unknown profile '${profile}'.`, `Choose one of ${profiles.join(', ')}.`);
   }
@@ -47,6 +51,7 @@ export async function simulate(options: SimulateOptions): Promise<void> {
     if (report.failures.length > 0) process.exitCode = EXIT.failed;
   };
   if (agreement) return finish(await simulateAgreement(settings), formatAgreementReport);
+  if (spaces) return finish(await simulateSpaces(settings), formatSpacesReport);
   return finish(
     run({ ...settings, kept: schedule === undefined ? undefined : [readSchedule(schedule)] }),
     formatReport,

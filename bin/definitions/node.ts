@@ -129,6 +129,12 @@ export function defineNode(program: Command): void {
         'schedule',
       ),
     )
+    .addOption(
+      new Option('--spaces', 'simulate spaces and their placement instead; default: 200 runs').conflicts([
+        'schedule',
+        'agreement',
+      ]),
+    )
     .option('--json', 'print the report as one line of JSON')
     .addHelpText(
       'after',

@@ -355,7 +355,9 @@ function writeAll<Item>(to: Writer, items: readonly Item[], write: (item: Item) 
 function readAll<Item>(reader: Reader, countMax: number, read: () => Item): Item[] {
   const length = reader.varint();
   refuseUnless(length <= countMax, 'a count');
-  return Array.from({ length }, read);
+  const items: Item[] = [];
+  while (items.length < length) items.push(read());
+  return items;
 }
 
 function readOneOf<Choice>(reader: Reader, choices: readonly Choice[]): Choice {

@@ -82,8 +82,11 @@ export interface Channel {
 export interface SlotView {
   /** Null while the slot's holder list is unknown. It changes only right before `RunningCopy.holdersChanged`. */
   quorums(): Quorums | null;
-  /** Whether this member has compared the whole slot with the other serving holders since it started. */
-  isVerified(): boolean;
+  /**
+   * Whether this member has compared the space with the other serving holders since it started. It may have compared the
+   * whole slot with some, and only this space with those in `caughtUp`.
+   */
+  isVerified(caughtUp?: ReadonlySet<string>): boolean;
 }
 
 /** The state of a copy at the end of a batch. */

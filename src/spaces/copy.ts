@@ -69,6 +69,8 @@ export class Copy {
   readonly #store: CopyStore;
   readonly #channels = new Map<PeerChannel, Attached>();
   readonly #retries = new Map<string, { readonly atMs: number; readonly count: number }>();
+  /** The members that have unloaded the space with all of this copy's data. They are left alone until there is work. */
+  readonly #resting = new Set<string>();
   #wantedUntilMs = Number.NEGATIVE_INFINITY;
   #sloppyUntilMs = Number.NEGATIVE_INFINITY;
 
@@ -84,7 +86,7 @@ export class Copy {
     this.running = context.options.load({
       name,
       store: this.#store,
-      slot: { quorums: () => slot.quorums, isVerified: () => lists.isVerified(slot) },
+      slot: { quorums: () => slot.quorums, isVerified: (caughtUp) => lists.isVerified(slot, caughtUp) },
       // ⚑ copy-actor: the actor is kept in the row, so it cannot outlive the copy that knows its last event.
       actor: row?.run === parts.run && row.actor !== '' ? row.actor : null,
       commit: (summary) => this.#commit(summary),
@@ -169,7 +171,8 @@ export class Copy {
   want(isSloppy = false): void {
     if (this.isEnded) return;
     const { now, limits } = this.#parts.context;
-    const isNew = now.monoMs >= (isSloppy ? this.#sloppyUntilMs : this.#wantedUntilMs);
+    const isNew = this.#resting.size > 0 || now.monoMs >= (isSloppy ? this.#sloppyUntilMs : this.#wantedUntilMs);
+    this.#resting.clear();
     // It ends before the peers close their idle channels, so that those are not opened again.
     this.#wantedUntilMs = now.monoMs + limits.idleMs / 2;
     if (isSloppy) this.#sloppyUntilMs = this.#wantedUntilMs;
@@ -223,6 +226,8 @@ export class Copy {
     const { context, stir, deleted } = this.#parts;
     this.#channels.delete(channel);
     if (code === 'SpaceDeleted') return deleted(this.name);
+    // Members that are short of room would otherwise keep making each other reload it.
+    if (code === 'Idle' && this.running.isContainedBy(channel.remote)) this.#resting.add(channel.remote);
     const count = attached.isCaughtUp
       ? 0
       : Math.min((this.#retries.get(channel.remote)?.count ?? -1) + 1, DOUBLINGS_MAX);
@@ -234,7 +239,7 @@ export class Copy {
     for (const [channel, attached] of this.#channels) {
       if (!isMatch(attached)) continue;
       this.#channels.delete(channel);
-      channel.close(code, reason);
+      channel.peer.abort(channel, code, reason);
     }
   }
 
@@ -268,7 +273,8 @@ export class Copy {
     const { context, owners, peers } = this.#parts;
     const listed = this.slot.quorums?.listed ?? new Set<string>();
     const others = [...listed].filter((node) => node !== context.node);
-    for (const node of others) this.connect(node, isLive ? 'live' : this.isGuest ? 'offer' : 'sync');
+    const kind = isLive ? 'live' : this.isGuest ? 'offer' : 'sync';
+    for (const node of others) if (isLive || !this.#resting.has(node)) this.connect(node, kind);
     if (context.now.monoMs >= this.#sloppyUntilMs) return;
     const standIns = owners.ranking(this.slot.number).filter((node) => !listed.has(node) && peers.isReachable(node));
     const missingCount = others.filter((node) => !peers.isReachable(node)).length;

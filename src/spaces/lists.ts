@@ -36,6 +36,7 @@ export class Slot {
   quorums: Quorums | null = null;
   hash = 0n;
   byteCount = 0;
+  changedMs = Number.NEGATIVE_INFINITY;
   /** The list is durable. */
   isSettled = true;
   /** The members that have shown the same list. */
@@ -111,12 +112,14 @@ export class Lists {
    * compared that slot with every other serving holder that is up, and at least one. Any single holder may lack a write
    * that this one has lost. Having caught up on the default space says nothing about it.
    */
-  isVerified(slot: Slot): boolean {
+  isVerified(slot: Slot, caughtUp?: ReadonlySet<string>): boolean {
     if (slot.isVerified || slot.quorums === null) return slot.isVerified;
     const others = [...slot.quorums.serving].filter((node) => node !== this.#context.node);
     if (others.length === 0) return true;
-    const isSettled = (node: string): boolean => slot.compared.has(node) || this.#parts.peers.isAway(node);
-    return (slot.isVerified = slot.compared.size > 0 && others.every(isSettled));
+    const isEnough = (isCompared: (node: string) => boolean): boolean =>
+      others.some(isCompared) && others.every((node) => isCompared(node) || this.#parts.peers.isAway(node));
+    slot.isVerified = isEnough((node) => slot.compared.has(node));
+    return slot.isVerified || isEnough((node) => slot.compared.has(node) || caughtUp?.has(node) === true);
   }
 
   /** This member has everything that another one had in the slot. */
@@ -189,6 +192,7 @@ export class Lists {
     context.isForced = true;
     this.#show(slot, list, bytes);
     slot.isSettled = false;
+    slot.changedMs = context.now.monoMs;
     slot.confirmed.clear();
     slot.fetched.clear();
     this.#parts.changed(slot);

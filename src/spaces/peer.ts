@@ -178,8 +178,14 @@ export class Peer {
     const reason = 'Slow consumer: too much is queued for this member.';
     const longest = [...this.#turns].reduce((a, b) => (b.bufferedBytes > a.bufferedBytes ? b : a), this.#control);
     if (!(longest instanceof PeerChannel) || longest.isClosed) return this.hangUp('TooSlow', reason);
-    this.#drop(longest);
-    longest.close('TooSlow', reason);
+    this.abort(longest, 'TooSlow', reason);
+  }
+
+  /** Closes a channel, and drops the messages that it has not sent yet. */
+  abort(channel: PeerChannel, code: string, reason: string): void {
+    if (channel.isClosed) return;
+    this.#drop(channel);
+    channel.close(code, reason);
   }
 
   #drop(queue: Queue): void {

@@ -55,8 +55,8 @@ export class SpaceHolders implements SpaceRules {
   readonly #isLeaf: boolean;
   /** Per link to a member: what it had and this copy lacked when their clocks were compared. */
   readonly #lacked = new WeakMap<Link, Clock>();
-  /** Whether this copy has caught up with another serving holder since it was loaded. */
-  #hasCaughtUp = false;
+  /** The serving holders with which this copy has caught up since it was loaded. */
+  readonly #caughtUp = new Set<string>();
 
   constructor(place: SpacePlace, engine: Engine, identity: Identity, links: Links) {
     this.name = place.name;
@@ -145,14 +145,15 @@ export class SpaceHolders implements SpaceRules {
 
   /** Call after each event, because the link may close before anybody asks. */
   noteCatchUp(): void {
-    if (this.#hasCaughtUp) return;
-    for (const link of this.#links.members)
-      this.#hasCaughtUp ||= this.#isServing(link.info?.node ?? '') && this.#hasAllOf(link);
+    for (const link of this.#links.members) {
+      const node = link.info?.node ?? '';
+      if (!this.#caughtUp.has(node) && this.#isServing(node) && this.#hasAllOf(link)) this.#caughtUp.add(node);
+    }
   }
 
   /** A guest is always behind, so it never answers a read. */
   isBehind(): boolean {
-    return this.isGuest() || !(this.#hasCaughtUp || this.#place.slot.isVerified());
+    return this.isGuest() || !this.#place.slot.isVerified(this.#caughtUp);
   }
 
   isOneOfAll(): boolean {

@@ -386,6 +386,11 @@ export class Spaces {
     return this.#parts.owners.candidates;
   }
 
+  /** ⚑ leaf-serving: whether leaves may sync here. A pending holder or a guest may lack deletes whose tombstones are gone. */
+  isServing(name: string): boolean {
+    return this.quorumsOf(name)?.serving.has(this.#parts.context.node) === true;
+  }
+
   /** This member's directory row of the space. */
   rowOf(name: string): Row | undefined {
     return this.#parts.directory.get(name);

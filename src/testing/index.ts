@@ -30,3 +30,4 @@ export {
   type SimulateOptions,
   simulate,
 } from './simulate.ts';
+export { formatSpacesReport, SPACES_PROFILES, simulateSpaces } from './spaces/simulate.ts';

@@ -63,7 +63,10 @@ export class TestCopy {
       isRevoked: ({ id }: Grant) => all.revoked.has(id),
       isTrusted: () => true,
     };
-    const slot = { quorums: () => all.quorums, isVerified: () => this.isVerified };
+    const slot = {
+      quorums: () => all.quorums,
+      isVerified: (caughtUp = new Set<string>() as ReadonlySet<string>) => this.isVerified || caughtUp.size > 0,
+    };
     const demand = (isSloppy = false): void => void this.demands.push(isSloppy);
     this.replica = new Replica({
       store: this.store,

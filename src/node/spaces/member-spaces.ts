@@ -418,8 +418,7 @@ export class MemberSpaces implements ApiSpaces {
    */
   attachLeaf(name: string, connection: Connection, proven: Proven | undefined): Promise<void> {
     return this.#pin(name, {}, (copy, release) => {
-      // ⚑ leaf-serving: a pending holder or a guest may lack deletes whose tombstones are gone.
-      if (this.quorumsOf(name)?.serving.has(this.#node.id) !== true) {
+      if (!this.#on().machine.isServing(name)) {
         release();
         throw new HearsayError('HoldersChanged', 'This member does not serve the space now. Connect again.');
       }

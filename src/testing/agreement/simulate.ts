@@ -1,6 +1,5 @@
 /** Runs the simulation of agreement for a series of seeds, and reports what it reached and what failed. */
-import { HearsayError } from '../../../crdts/error.ts';
-import { SimulationFailure } from '../failure.ts';
+import { formatSeries, runSeries, type SeriesFailure, type SeriesOptions, type SeriesReport } from '../series.ts';
 import { FAULTS, Faults } from './faults.ts';
 import { LeafViews } from './leaf-views.ts';
 import { SCENARIOS } from './scenarios.ts';
@@ -117,36 +116,9 @@ const PROFILES: Readonly<Record<string, (world: World) => Promise<void>>> = {
 /** `mixed`, `storm`, `leaves`, `wan`, and the scenarios that each aim at one rule. */
 export const AGREEMENT_PROFILES: readonly string[] = Object.keys(PROFILES);
 
-export interface AgreementSimulationOptions {
-  /** The seed of the first run. Each further run takes the next one. */
-  readonly seed: number;
-  /** Default: 200, or no limit with `budgetMs`. */
-  readonly runs?: number | undefined;
-  /** Starts no run after this much real time. */
-  readonly budgetMs?: number | undefined;
-  /** One of `AGREEMENT_PROFILES`. Default: chosen by the seed. */
-  readonly profile?: string | undefined;
-  readonly onProgress?: ((runs: number, elapsedMs: number) => void) | undefined;
-}
-
-export interface AgreementFailure {
-  readonly seed: number;
-  readonly profile: string;
-  /** The violation, or `Crashed` if the code threw. */
-  readonly code: string;
-  readonly message: string;
-  readonly trace: readonly string[];
-}
-
-export interface AgreementSimulationReport {
-  readonly seed: number;
-  readonly runs: number;
-  readonly elapsedMs: number;
-  /** How often each fault, answer and error occurred. */
-  readonly counts: ReadonlyMap<string, number>;
-  /** The simulation stops at its first failure. */
-  readonly failures: readonly AgreementFailure[];
-}
+export type AgreementSimulationOptions = SeriesOptions;
+export type AgreementFailure = SeriesFailure;
+export type AgreementSimulationReport = SeriesReport;
 
 /** Shortens the members' node ids to A, B, C and so on. */
 export const shortened = (text: string): string =>
@@ -159,48 +131,7 @@ function profileOf(seed: number): string {
   return seed % 16 === 5 ? 'leaves' : seed % 16 === 13 ? 'wan' : 'mixed';
 }
 
-export async function simulateAgreement(options: AgreementSimulationOptions): Promise<AgreementSimulationReport> {
-  const { seed: first, budgetMs = Infinity, runs: runsMax = budgetMs === Infinity ? 200 : Infinity } = options;
-  if (options.profile !== undefined && !AGREEMENT_PROFILES.includes(options.profile))
-    throw new HearsayError('InvalidOption', `Unknown profile. Choose one of ${AGREEMENT_PROFILES.join(', ')}.`);
-  const startMs = performance.now();
-  const counts = new Map<string, number>();
-  const failures: AgreementFailure[] = [];
-  let runs = 0;
-  while (runs < runsMax && failures.length === 0 && performance.now() - startMs < budgetMs) {
-    const seed = first + runs++;
-    const profile = options.profile ?? profileOf(seed);
-    const world = new World(seed);
-    try {
-      await world.run(async () => PROFILES[profile]?.(world));
-    } catch (error) {
-      const [code, message] =
-        error instanceof SimulationFailure ? [error.code, error.message] : ['Crashed', String((error as Error).stack)];
-      failures.push({ seed, profile, code, message: shortened(message), trace: world.timeline.trace.map(shortened) });
-    }
-    for (const [name, amount] of world.timeline.counts) counts.set(name, (counts.get(name) ?? 0) + amount);
-    options.onProgress?.(runs, performance.now() - startMs);
-  }
-  return { seed: first, runs, elapsedMs: performance.now() - startMs, counts, failures };
-}
+export const simulateAgreement = (options: SeriesOptions): Promise<SeriesReport> =>
+  runSeries(options, { profiles: PROFILES, profileOf, create: (seed) => new World(seed), shorten: shortened });
 
-const LAST_LINES = 60;
-
-/** Every fault, and the last lines in full. */
-export function formatTrace(trace: readonly string[]): string {
-  const faults = trace.slice(0, -LAST_LINES).filter((line) => line.includes('FAULT'));
-  return [...faults, ...(trace.length > LAST_LINES ? ['       …'] : []), ...trace.slice(-LAST_LINES)].join('\n');
-}
-
-export function formatAgreementReport({ seed, runs, elapsedMs, counts, failures }: AgreementSimulationReport): string {
-  const [failed] = failures;
-  if (failed !== undefined) {
-    const again = `hearsay simulate --agreement --seed ${failed.seed} --runs 1 --profile ${failed.profile}`;
-    const head = `Seed ${failed.seed} failed with ${failed.code}: ${failed.message}`;
-    return `${formatTrace(failed.trace)}\n\n${head}\nTo run it again: ${again}\nAdd --json for the whole trace.`;
-  }
-  const lines = [...counts]
-    .sort(([a], [b]) => (a < b ? -1 : 1))
-    .map(([name, n]) => `${String(n).padStart(10)}  ${name}`);
-  return [`${runs} runs from seed ${seed} passed in ${(elapsedMs / 1_000).toFixed(1)} s.`, ...lines].join('\n');
-}
+export const formatAgreementReport = (report: SeriesReport): string => formatSeries(report, '--agreement');

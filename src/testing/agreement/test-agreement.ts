@@ -5,10 +5,11 @@
 import { hasCode, HearsayError } from '../../../crdts/error.ts';
 import { coordinate } from '../../coordination/coordination.ts';
 import { SimulationFailure } from '../failure.ts';
+import { formatTrace } from '../series.ts';
 import type { Random } from '../random.ts';
 import type { Client, Handles } from './client.ts';
 import { Faults, PASSING_FAULTS } from './faults.ts';
-import { formatTrace, shortened } from './simulate.ts';
+import { shortened } from './simulate.ts';
 import { World } from './world.ts';
 
 /** One simulated process of an app. It must await only these functions: real timers and I/O never finish in time. */

@@ -1,0 +1,334 @@
+/**
+ * Orders of events that random faults rarely produce. Each aims at the rules that it names, and must pass with them.
+ *
+ * All use one slot and one space. Membership does not spread by itself here, so a member acts on a change only once the
+ * scenario tells it. A member that is added later is a better owner.
+ */
+import { HearsayError } from '../../../crdts/error.ts';
+import { ownersOf } from '../../cluster/placement.ts';
+import { hex } from '../../protocol/terms.ts';
+import { stateOf } from '../../spaces/holder-list.ts';
+import { failure } from '../failure.ts';
+import { cheapHash } from '../random.ts';
+import type { Operation } from './copy.ts';
+import type { Write } from './ledger.ts';
+import type { Member, Opened } from './member.ts';
+import { comeToRest, settle } from './rest.ts';
+import type { World } from './world.ts';
+
+const SPACE = 's';
+/** Long enough for a hand-over or a sync among connected members. */
+const STEP_MS = 120;
+
+const set: Operation = (store) => store.register('x').set(1);
+const remove: Operation = (store) => store.register('x').delete();
+
+type Five = [Member, Member, Member, Member, Member];
+
+/** Returns `copies` holders, and after them members that know the holder list but have not joined yet. */
+async function begin(world: World, copies: number, total: number, founders = copies): Promise<Five> {
+  const placed = Array.from({ length: total }, () => ({ id: hex(world.random.bytes(16)), weight: 1, zone: '' }));
+  const nodes = ownersOf(0, placed, total, cheapHash).toReversed();
+  world.copies = copies;
+  for (const node of nodes.slice(0, founders)) world.addMember(node);
+  await world.enable();
+  await settle(world);
+  world.gossipShare = 0;
+  for (const node of nodes.slice(founders)) world.addMember(node);
+  await world.sleep(STEP_MS);
+  return [...world.members] as Five;
+}
+
+/** A scenario that does not reach its situation tests nothing. */
+async function must(what: string, isTrue: boolean | Promise<boolean>): Promise<void> {
+  if (!(await isTrue)) failure('Stuck', `The scenario expected this: ${what}.`);
+}
+
+const becomes = (world: World, member: Member, state: string): Promise<void> =>
+  must(
+    `${member.name} becomes ${state}`,
+    world.until(() => stateOf(world.listOn(member, 0), member.node) === state, 2_000),
+  );
+
+const isWritten = (world: World, member: Member, operation: Operation, level: 'quorum' | 'all'): Promise<void> =>
+  must(`a write on ${member.name} is acknowledged`, world.write(member, SPACE, operation, level));
+
+const hasNoTombstone = (world: World, { copy }: Pick<Opened, 'copy'>): Promise<void> =>
+  must(
+    'the tombstone is dropped',
+    world.until(() => copy.replica.engine.tombstones(1).length === 0, 2_000),
+  );
+
+const open = (member: Member): Opened => member.open(SPACE) ?? failure('Stuck', `${member.name} cannot open a space.`);
+
+/** same-list: two newcomers become ready while a holder hears only from a member that stays quiet about them. */
+async function outdatedWriter(world: World): Promise<void> {
+  const [a, b, c, x, y] = await begin(world, 3, 5);
+  world.partition([
+    [a, b, x, y],
+    [a, c],
+  ]);
+  // The channel is either open already, or opened under the old list.
+  if (world.random.chance(0.5)) await isWritten(world, c, set, 'quorum');
+  for (const newcomer of [x, y]) newcomer.hear(a);
+  for (const newcomer of [x, y]) await becomes(world, newcomer, 'ready');
+  world.partition([[a, c]]);
+  await world.write(c, SPACE, set, 'quorum');
+}
+
+/** list-durable, write-all-but: the witness of a newcomer loses power, and then meets a holder that knows nothing. */
+async function forgetfulWitness(world: World): Promise<void> {
+  const [a, b, c, x] = await begin(world, 3, 4);
+  a.machine.isRelaxed = true;
+  world.partition([[a, b, x]]);
+  x.hear(a);
+  await becomes(world, x, 'ready');
+  world.partition([[a, c]]);
+  world.crash(a, 'power cut');
+  a.start();
+  await world.write(c, SPACE, set, 'quorum');
+}
+
+/** write-serving: two newcomers meet each other, but not the founder. */
+async function loneFounder(world: World): Promise<void> {
+  const [a, x, y] = await begin(world, 3, 3, 1);
+  world.partition([[x, y]]);
+  for (const newcomer of [x, y]) newcomer.hear(a);
+  await world.sleep(STEP_MS);
+  await world.write(x, SPACE, set, 'quorum');
+  await must('the founder reads alone', world.read(a, SPACE));
+}
+
+/** catch-up, read-serving: a newcomer reaches only the holder that has missed a write. */
+async function laggingSource(world: World): Promise<void> {
+  const [a, b, c, x] = await begin(world, 3, 4);
+  world.partition([
+    [a, b],
+    [c, x],
+  ]);
+  await isWritten(world, a, set, 'quorum');
+  x.hear(c);
+  await world.sleep(STEP_MS);
+  await world.read(c, SPACE);
+}
+
+/** drain-first: two holders each learn of a better owner, and each takes the other to stay. */
+async function bothStepDown(world: World): Promise<void> {
+  const [a, b, x] = await begin(world, 1, 3);
+  b.hear(a);
+  await becomes(world, b, 'ready');
+  await world.sleep(STEP_MS);
+  await isWritten(world, a, set, 'quorum');
+  world.partition([]);
+  a.hear(b);
+  x.hear(b);
+  b.hear(x);
+  await world.sleep(STEP_MS);
+}
+
+/** removal-noted: one witness of a newcomer dies, and a second newcomer takes its place elsewhere. */
+async function deadWitness(world: World): Promise<void> {
+  const [a, b, c, x, y] = await begin(world, 3, 5);
+  world.partition([
+    [a, b, x],
+    [c, y],
+  ]);
+  x.hear(a);
+  await becomes(world, x, 'ready');
+  world.remove(a, c);
+  y.hear(c);
+  await world.sleep(STEP_MS);
+  await world.write(c, SPACE, set, 'quorum');
+}
+
+/** erase-covered, erase-n, copy-actor: a guest writes while it reaches no holder, one holder, and all. */
+async function hints(world: World): Promise<void> {
+  const [a, , , guest] = await begin(world, 3, 4);
+  const freeMs = world.limits.idleMs + 400;
+  world.partition([[a, guest]]);
+  await must('a sloppy write is acknowledged', world.write(guest, SPACE, set, 'quorum', true));
+  await world.sleep(freeMs);
+  world.partition([]);
+  await world.write(guest, SPACE, set);
+  await world.sleep(freeMs + world.limits.idleMs);
+  world.network.heal();
+  await must(
+    'the guest copy is erased',
+    world.until(() => guest.machine.disk.rowOf(SPACE) === undefined, 2_000),
+  );
+  await world.write(guest, SPACE, set);
+}
+
+/** stable-listed: a draining holder is cut off, and the others make a session token. */
+async function drainingAlone(world: World): Promise<void> {
+  const [a, b, c, x] = await begin(world, 3, 4);
+  a.setStatus(x.node, 'up');
+  await world.sleep(STEP_MS);
+  await becomes(world, a, 'draining');
+  world.partition([[b, c]]);
+  await isWritten(world, b, set, 'quorum');
+  world.takeSession(b, SPACE);
+}
+
+/**
+ * ghost-round: a holder has a delete but not the deleted value when it begins a long round to a guest. The tombstone
+ * could be dropped before the round reaches it. The guest then meets a newcomer that has the value.
+ */
+async function slowGuest(world: World): Promise<void> {
+  const [a, b, guest, x] = await begin(world, 2, 4);
+  const leaf = world.addLeaf(SPACE);
+  const opened = [open(a), open(guest), open(x)] as const;
+  const [atA, atGuest] = opened;
+  leaf.isOnline = false;
+  world.partition([[b, x, leaf]]);
+  await world.write(b, SPACE, set);
+  leaf.attach(b);
+  await world.sleep(2 * STEP_MS);
+  world.partition([[a, leaf]]);
+  const [removal] = leaf.copy.write(remove) as [Write];
+  leaf.attach(a);
+  await world.sleep(STEP_MS);
+  for (let i = 0; i < 10; i++) atA.copy.write((store) => store.register(`large ${i}`).set(new Uint8Array(30_000)));
+  const { clock } = atGuest.copy.replica.engine;
+  world.partition([[a, guest]]);
+  await must(
+    'the round begins',
+    world.until(() => !clock.isEmpty, 2_000, 0.2),
+  );
+  world.partition(
+    [
+      [a, b],
+      [a, guest],
+    ],
+    false,
+  );
+  world.network.stall(guest.machine, a.machine);
+  await world.until(() => atA.copy.replica.engine.tombstones(1).length === 0, 1_000);
+  world.partition([[a, guest]], false);
+  await must(
+    'the guest gets the delete',
+    world.until(() => clock.has(removal.actor, removal.n), 2_000, 0.2),
+  );
+  world.partition([[guest, x]]);
+  x.hear(a);
+  await world.sleep(3 * STEP_MS);
+  for (const { release } of opened) release();
+}
+
+/** floors-travel: a leaf sleeps through a delete and a move. */
+async function sleepingLeaf(world: World): Promise<void> {
+  const [a, b] = await begin(world, 1, 2);
+  const [leaf, atA] = [world.addLeaf(SPACE), open(a)];
+  await isWritten(world, a, set, 'all');
+  await world.sleep(3 * STEP_MS);
+  leaf.isOnline = false;
+  leaf.detach();
+  await isWritten(world, a, remove, 'all');
+  await hasNoTombstone(world, atA);
+  atA.release();
+  b.hear(a);
+  a.hear(b);
+  await becomes(world, a, 'released');
+  leaf.isOnline = true;
+  await world.sleep(3 * STEP_MS);
+}
+
+/** leaf-serving: a leaf could tell an empty newcomer of a forgotten delete, and a guest then of the deleted value. */
+async function forgottenDelete(world: World): Promise<void> {
+  const [a, guest, b] = await begin(world, 1, 3);
+  const [leaf, atGuest] = [world.addLeaf(SPACE), open(guest)];
+  await isWritten(world, a, set, 'all');
+  await world.sleep(4 * STEP_MS);
+  world.partition([[a, leaf]]);
+  leaf.copy.write(remove);
+  await hasNoTombstone(world, leaf);
+  world.partition([[b, leaf]]);
+  b.hear(a);
+  await becomes(world, b, 'pending');
+  leaf.attach(b);
+  await world.sleep(2 * STEP_MS);
+  world.partition([[b, guest]]);
+  await world.sleep(3 * STEP_MS);
+  atGuest.release();
+}
+
+/** slot-verified: a holder loses a write in a rollback, and the other holder that has it is slow to answer. */
+async function rolledBack(world: World): Promise<void> {
+  const [a, b, c] = await begin(world, 3, 3);
+  const backup = a.machine.disk.backup();
+  const sides = [
+    [a, b],
+    [a, c],
+  ];
+  world.partition(sides.slice(0, 1));
+  await isWritten(world, a, set, 'quorum');
+  world.rollBack(a, backup);
+  world.partition(sides);
+  a.start();
+  for (const other of [b, c]) world.link(a, other);
+  world.network.stall(b.machine, a.machine);
+  world.timeline.after(200, () => world.partition(sides));
+  const atA = open(a);
+  await must('a quorum read succeeds', world.read(a, SPACE));
+  if (atA.copy.replica.engine.clock.isEmpty) failure('Stale', `${a.name} counted itself after a rollback.`);
+  atA.release();
+}
+
+/** leave-spaces: a member wants to leave while it has the only copy of a write. */
+async function earlyLeaver(world: World): Promise<void> {
+  const [other, a, guest] = await begin(world, 1, 3, 2);
+  world.partition([[guest, other]]);
+  guest.setStatus(a.node, 'up');
+  await world.write(guest, SPACE, set);
+  await world.sleep(10);
+  await must('the guest drains', world.leave(guest));
+  await world.sleep(STEP_MS);
+}
+
+/** reload-durable: a space is unloaded and loaded again while its last batch waits for the disk. */
+async function earlyReload(world: World): Promise<void> {
+  world.limits = { ...world.limits, loadedMax: 1 };
+  const [a, b] = await begin(world, 2, 2);
+  await isWritten(world, a, set, 'all');
+  b.machine.isDiskHeld = true;
+  const writing = world.write(a, SPACE, set, 'all');
+  await world.sleep(20);
+  const other = b.open('other');
+  await must('the space is unloaded', other !== null);
+  other?.copy.parts.fail(new HearsayError('InternalError', 'A simulated failure.'));
+  await writing;
+}
+
+/** guest-heard: a guest adds to a counter that the holder has reset meanwhile. */
+async function countingGuest(world: World): Promise<void> {
+  const [a, guest] = await begin(world, 1, 2);
+  const [atA, atGuest] = [open(a), open(guest)];
+  await isWritten(world, guest, (store) => store.counter('n').add(5), 'all');
+  world.partition([]);
+  atA.copy.write((store) => store.counter('n').reset());
+  atGuest.copy.write((store) => store.counter('n').add(2));
+  await world.sleep(5 * STEP_MS);
+  for (const opened of [atA, atGuest]) opened.release();
+}
+
+const SCRIPTS = {
+  'outdated-writer': outdatedWriter,
+  'forgetful-witness': forgetfulWitness,
+  'lone-founder': loneFounder,
+  'lagging-source': laggingSource,
+  'both-step-down': bothStepDown,
+  'dead-witness': deadWitness,
+  hints,
+  'draining-alone': drainingAlone,
+  'slow-guest': slowGuest,
+  'sleeping-leaf': sleepingLeaf,
+  'forgotten-delete': forgottenDelete,
+  'rolled-back': rolledBack,
+  'early-leaver': earlyLeaver,
+  'early-reload': earlyReload,
+  'counting-guest': countingGuest,
+};
+
+export const SCENARIOS: Readonly<Record<string, (world: World) => Promise<void>>> = Object.fromEntries(
+  Object.entries(SCRIPTS).map(([name, script]) => [name, (world) => script(world).then(() => comeToRest(world))]),
+);

@@ -1,0 +1,150 @@
+/**
+ * The rules of spaces (docs/internals/RULES.md), each left out of the source. The named scenario has to notice.
+ *
+ * A patch replaces one expression by another. So all mutants fit into one bundle, in which a variable selects the active
+ * one, and the bundle is built and warmed up once.
+ */
+import { readFileSync } from 'node:fs';
+import { createRequire } from 'node:module';
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { compileFunction } from 'node:vm';
+import { build } from 'esbuild';
+import type * as simulation from '../../src/testing/spaces/simulate.ts';
+
+type Patch = readonly [file: string, expression: string, replacement: string];
+
+export interface SpacesMutant {
+  readonly rule: string;
+  readonly profile: string;
+  /** The failure that the scenario must report. */
+  readonly code: string;
+  readonly patches: readonly Patch[];
+}
+
+const mutant = (rule: string, profile: string, code: string, ...patches: Patch[]): SpacesMutant => ({
+  rule,
+  profile,
+  code,
+  patches,
+});
+
+export const SPACES_MUTANTS: readonly SpacesMutant[] = [
+  mutant('same-list', 'outdated-writer', 'Stale', ['spaces/lists', '!isSameList(slot.list, list)', 'false']),
+  mutant('same-list', 'outdated-writer', 'Stale', ['spaces/copies', 'copy.holdersChanged()', 'null']),
+  mutant('list-durable', 'forgetful-witness', 'Stale', ['spaces/lists', 'context.isForced = true', 'null']),
+  mutant('write-all-but', 'forgetful-witness', 'Stale', ['spaces/holder-list', 'this.listed.size - (n - w)', 'w']),
+  mutant('write-serving', 'lone-founder', 'Stale', [
+    'spaces/holder-list',
+    'countIn(this.serving, acknowledged) > 0',
+    'true',
+  ]),
+  mutant('read-serving', 'lagging-source', 'Stale', [
+    'spaces/space-holders',
+    'quorums.isRead(level, answered)',
+    'countIn(listed, answered) >= Math.min(count, listed.size)',
+  ]),
+  mutant('catch-up', 'lagging-source', 'Stale', [
+    'spaces/hand-over',
+    "quorums.isRead('quorum', new Set([context.node, ...slot.fetched]))",
+    'slot.fetched.size > 0',
+  ]),
+  mutant('drain-first', 'both-step-down', 'Stale', ['spaces/hand-over', "state === 'ready'", 'false']),
+  mutant('removal-noted', 'dead-witness', 'Stale', [
+    'spaces/holder-list',
+    '!rest.every(({ noted }) => noted.includes(node))',
+    'false',
+  ]),
+  mutant('slot-verified', 'rolled-back', 'Stale', ['spaces/copy', 'lists.isVerified(slot, caughtUp)', 'true']),
+  mutant('slot-verified', 'rolled-back', 'Stale', ['spaces/lists', 'this.#parts.peers.isAway(node)', 'true']),
+  mutant('erase-n', 'hints', 'Lost', ['spaces/holder-list', 'Math.min(required, possible)', '1']),
+  mutant('erase-covered', 'hints', 'Lost', ['spaces/guests', 'running.isContainedBy(node)', 'true']),
+  mutant('leave-spaces', 'early-leaver', 'Lost', [
+    'spaces/spaces',
+    'loaded.length === directory.size && loaded.every((copy) => this.#guests.isCovered(copy))',
+    'true',
+  ]),
+  mutant(
+    'copy-actor',
+    'hints',
+    'DotReused',
+    [
+      'spaces/copies',
+      'this.#parts.directory.erase(row)',
+      '(this.#parts.directory.erase(row), (this.#parts.erased = row.actor))',
+    ],
+    [
+      'spaces/copy',
+      "row?.run === parts.run && row.actor !== '' ? row.actor : null",
+      'row?.actor || parts.erased || null',
+    ],
+    ['spaces/space-identity', 'this.nodeOf(actor) === this.node', 'true'],
+  ),
+  mutant('reload-durable', 'early-reload', 'Lost', ['spaces/space-upkeep', 'parts.touched()', 'null']),
+  mutant('stable-listed', 'draining-alone', 'Session', [
+    'spaces/space-holders',
+    'this.#quorums?.listed',
+    'this.#quorums?.ready',
+  ]),
+  mutant('ghost-round', 'slow-guest', 'Back', ['spaces/space-holders', 'sender.hasRound', 'false']),
+  mutant(
+    'floors-travel',
+    'sleeping-leaf',
+    'Back',
+    ['replica/comparing', 'engine.raiseWatermarks(floors?.entries ?? decodeClock(entries.floors))', 'null'],
+    ['sync/receiver', 'this.#trust.watermarksOf(readClock(this.#link, message.floors))', 'new Clock()'],
+  ),
+  mutant('leaf-serving', 'forgotten-delete', 'Back', [
+    'spaces/spaces',
+    'this.quorumsOf(name)?.serving.has(this.#parts.context.node)',
+    'this.quorumsOf(name)?.listed.has(this.#parts.context.node)',
+  ]),
+  mutant('guest-heard', 'counting-guest', 'Miscounted', ['spaces/space-holders', 'quorums.listed.has(node)', 'true']),
+];
+
+const root = fileURLToPath(new URL('../..', import.meta.url));
+
+/** The source of each file that a mutant changes, by its path. Throws if a patch does not apply exactly once. */
+function patchedSources(): Map<string, string> {
+  const sources = new Map<string, string>();
+  for (const [number, { rule, patches }] of SPACES_MUTANTS.entries())
+    for (const [name, expression, replacement] of patches) {
+      const path = join(root, 'src', `${name}.ts`);
+      const parts = (sources.get(path) ?? readFileSync(path, 'utf8')).split(expression);
+      if (parts.length !== 2) throw new Error(`The patch for ${rule} applies ${parts.length - 1} times: ${expression}`);
+      sources.set(path, parts.join(`(ACTIVE.number === ${number} ? (${replacement}) : (${expression}))`));
+    }
+  return sources;
+}
+
+/** Returns a function that activates one mutant, or none, and returns the simulation. */
+export async function loadMutants(): Promise<(mutant?: SpacesMutant) => typeof simulation> {
+  const sources = patchedSources();
+  const { outputFiles } = await build({
+    absWorkingDir: root,
+    entryPoints: ['src/testing/spaces/simulate.ts'],
+    bundle: true,
+    write: false,
+    platform: 'node',
+    format: 'cjs',
+    target: 'node20',
+    logLevel: 'silent',
+    plugins: [
+      {
+        name: 'mutants',
+        setup: (bundler) =>
+          bundler.onLoad({ filter: /(spaces|replica|sync).[a-z-]+\.ts$/ }, ({ path }) => {
+            const contents = sources.get(path);
+            return contents === undefined ? undefined : { contents, loader: 'ts' };
+          }),
+      },
+    ],
+  });
+  const [module, active] = [{ exports: {} }, { number: -1 }];
+  const run = compileFunction(`'use strict';${outputFiles[0]?.text}`, ['module', 'require', 'ACTIVE']);
+  run(module, createRequire(import.meta.url), active);
+  return (each) => {
+    active.number = each === undefined ? -1 : SPACES_MUTANTS.indexOf(each);
+    return module.exports as typeof simulation;
+  };
+}

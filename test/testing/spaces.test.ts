@@ -1,0 +1,61 @@
+/** The simulation of spaces finds nothing in the real code, and finds each rule that is left out of it. */
+import { readFileSync } from 'node:fs';
+import { describe, expect, test } from 'vitest';
+import { isThorough, runs, SEED } from '../support/effort.ts';
+import { loadMutants, SPACES_MUTANTS } from '../support/spaces-mutants.ts';
+
+const timeout = 600_000;
+const simulationWith = await loadMutants();
+
+async function passing(profile: string, count: number, seed = SEED * 1_000): Promise<ReadonlyMap<string, number>> {
+  const { simulateSpaces, formatSpacesReport } = simulationWith();
+  const report = await simulateSpaces({ seed, runs: count, profile });
+  if (report.failures.length > 0) expect.fail(formatSpacesReport(report));
+  expect(report.runs).toBe(count);
+  return report.counts;
+}
+
+test('every invariant holds under random faults', { timeout }, async () => {
+  const counts = new Map([
+    ...(await passing('one-slot', runs(isThorough ? 6 : 3))),
+    ...(await passing('mixed', runs(isThorough ? 2 : 1))),
+    ...(await passing('crowded', runs(1))),
+  ]);
+  const reached = ['writes to quorum: done', 'quorum reads: done', 'slot: ready', 'load: peer'];
+  if (isThorough) reached.push('members that left', 'copy: erased', 'leaves attached', 'load: due', 'load: differs');
+  expect(reached.filter((name) => !counts.has(name))).toEqual([]);
+});
+
+test('a seed gives the same run each time', async () => {
+  expect(await passing('hints', 1)).toEqual(await passing('hints', 1));
+});
+
+test('a seventh member gets at most 1.3 times the slots and bytes that it must', { timeout }, async () => {
+  const counts = await passing('seventh-member-small', 1);
+  expect(counts.get('result: bytes moved')).toBeGreaterThan(counts.get('result: bytes that had to move') as number);
+});
+
+test('a write takes as many messages among 12 members as among 3', { timeout }, async () => {
+  const name = 'result: messages for 100 writes';
+  const [few, many] = [(await passing('3-members', 1)).get(name), (await passing('12-members', 1)).get(name)];
+  expect(many).toBeLessThan(1.2 * (few as number));
+});
+
+describe('a rule that is left out is noticed', () => {
+  test('each rule has a mutant', () => {
+    const text = readFileSync(new URL('../../docs/internals/RULES.md', import.meta.url), 'utf8');
+    const section = text.split(/^## /m).find((part) => part.startsWith('Spaces\n')) ?? '';
+    const rules = Array.from(section.matchAll(/^\| `([a-z-]+)` /gm), ([, rule]) => rule);
+    expect(new Set(SPACES_MUTANTS.map(({ rule }) => rule))).toEqual(new Set(rules));
+  });
+
+  test.each(SPACES_MUTANTS.map((each) => [each.rule, each] as const))('%s', { timeout }, async (_, mutant) => {
+    const { profile, code } = mutant;
+    const { simulateSpaces, formatSpacesReport } = simulationWith(mutant);
+    const report = await simulateSpaces({ seed: 1, runs: 8, profile });
+    const [failure] = report.failures;
+    expect(failure?.code, formatSpacesReport(report)).toBe(code);
+    expect(formatSpacesReport(report)).toContain(`--spaces --seed ${failure?.seed} --runs 1 --profile ${profile}`);
+    await passing(profile, 1, failure?.seed);
+  });
+});
