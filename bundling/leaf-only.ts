@@ -13,7 +13,7 @@ import { keyOf, type Node, parse, type Replacement, replaced, walk } from './syn
 const MODULES = /[\\/]src[\\/](cluster|sync|repair|quorum|replica|node|store)[\\/]/;
 
 /** The objects whose `role` is that of this node. The role of a peer is in `link.info` or in a table entry. */
-const HAS_OWN_ROLE = /^(core|options|this\.#(core|config|options|parts))$/;
+const HAS_OWN_ROLE = /^(core|(this\.)?options|this\.#(core|config|options|parts|parts\.core))$/;
 
 type ByFile = Readonly<Record<string, readonly string[]>>;
 
@@ -22,27 +22,20 @@ const NULL_EVERYWHERE = ['link.rights', 'link.parking', 'peer.link.parking', 'li
 
 /** By file name, the expressions that are always null in a page. It has no member parts, listener or tracer. */
 const NULL: ByFile = {
+  'components.ts': ['this.options.memberParts', 'this.roleHooks.wallClock'],
+  'dispatch.ts': ['parts.links.parking', 'peer.traces', 'sender.answers'],
+  'events.ts': ['links.parking', 'roleHooks.wallClock'],
   'expiry.ts': ['turns', 'this.#parts.turns'],
   'forwarding.ts': ['this.secondHop'],
   'joining.ts': ['this.#leaving'],
   'link-timers.ts': ['parking', 'this.#parts.links.parking'],
   'link.ts': ['this.rights', 'this.parking', 'this.notToCome', 'this.unrelated'],
   'links.ts': ['this.parking'],
-  'liveness.ts': ['this.#detector', 'memberParts'],
+  'liveness.ts': ['this.#detector'],
   'node.ts': ['this.spans'],
+  'progress.ts': ['links.parking', 'roleHooks.wallClock'],
   'quorum.ts': ['this.#parts.spans'],
   'receiver.ts': ['this.#leafTrust'],
-  'replica.ts': [
-    'memberParts',
-    'parking',
-    'peer.traces',
-    'this.#memberParts',
-    'this.#writerIds',
-    'this.#baseMaker',
-    'this.#links.parking',
-    'this.#core.forwarding.secondHop',
-    'this.wallClock',
-  ],
   'round.ts': ['this.#paths', 'this.#alivePaths', 'this.#whole'],
   'sender.ts': ['this.answers'],
   'status.ts': ['this.#parts.wallClock'],
@@ -55,7 +48,6 @@ const UNDEFINED: ByFile = {
   'group-commit.ts': ['this.#followers'],
   'node.ts': ['follower'],
   'receiver.ts': ['this.gate'],
-  'replica.ts': ['this.rules', 'this.#vouching'],
   'store-host.ts': ['follower', 'this.#rules'],
 };
 

@@ -408,12 +408,12 @@ export class Node {
 
   /** Reports that a peer could not be reached at any of its addresses. */
   dialFailed(peer: string): void {
-    this.#run(() => this.#replica.dialFailed(peer, now()));
+    this.#run(() => this.#replica.admin.dialFailed(peer, now()));
   }
 
   /** The tokens that were created, oldest first. */
   tokens(): ListedToken[] {
-    return this.#replica.tokens();
+    return this.#replica.admin.tokens();
   }
 
   /**
@@ -421,7 +421,7 @@ export class Node {
    * it.
    */
   announce(urls: readonly string[]): void {
-    if (this.#state === 'open' && this.#leaving.size === 0) this.#run(() => this.#replica.announce(urls, now()));
+    if (this.#state === 'open' && this.#leaving.size === 0) this.#run(() => this.#replica.admin.announce(urls, now()));
   }
 
   /**
@@ -468,7 +468,7 @@ export class Node {
   leave(options: WaitOptions, tooLate: () => Error): Promise<void> {
     this.#admit();
     const left = this.#leaving.wait('leave', options, tooLate);
-    this.#run(() => this.#replica.leave(now()));
+    this.#run(() => this.#replica.admin.leave(now()));
     return left;
   }
 
@@ -478,7 +478,7 @@ export class Node {
 
   /** Cancels `leave`. */
   stay(): void {
-    this.#run(() => this.#replica.stay(now()));
+    this.#run(() => this.#replica.admin.stay(now()));
   }
 
   // ---------------------------------------------------------------- connections

@@ -1,6 +1,9 @@
 /**
  * The interface between a replica and its platform: events and time go in, and effects come out.
  *
+ * `ReplicaInput` is everything that happens to a replica, and `ReplicaOutput` is the work that results. They correspond
+ * to `Step` and `Ready` in etcd's raft. The other interfaces serve single features.
+ *
  * The replica (replica.ts) is synchronous and does no I/O: it owns no timer, socket, file or random source. Two
  * platforms run it: src/node/node.ts with a real disk and real sockets, and src/testing with simulated ones. Both use
  * this loop:
@@ -31,7 +34,7 @@ import type {
   SyncState,
 } from '../protocol/terms.ts';
 import type { Dot } from '../../crdts/dot.ts';
-import type { Edit } from '../../crdts/engine.ts';
+import type { Edit, Engine } from '../../crdts/engine.ts';
 import type { Path } from '../../crdts/path.ts';
 import type { OrderedStore } from '../../crdts/store.ts';
 import type { Grant, Proven } from '../cluster/grants.ts';
@@ -39,7 +42,7 @@ import type { ListedToken, TokenEntry } from '../cluster/tokens.ts';
 import type { DetectorOptions } from '../cluster/detector.ts';
 import type { MemberEntry } from '../cluster/membership.ts';
 import type { Prefixes } from '../cluster/prefixes.ts';
-import type { IdentityOptions } from '../cluster/identity.ts';
+import type { Identity, IdentityOptions } from '../cluster/identity.ts';
 import type { JournalBounds } from '../inspect/journal.ts';
 import type { FeedPositions } from './feed.ts';
 import type { Subject } from '../inspect/subject.ts';
@@ -47,10 +50,12 @@ import type { Level } from '../quorum/levels.ts';
 import type { Clock } from '../../crdts/clock.ts';
 import type { DataFile } from '../repair/guard.ts';
 import type { Expected } from './meeting.ts';
-import type { MemberParts } from './member-parts.ts';
+import type { RoleMaker } from './role.ts';
 import type { SpaceOptions } from './space-hooks.ts';
 import type { Holders } from '../sync/holders.ts';
-import type { ClockTrouble } from './wall-clock.ts';
+import type { Removals } from './removals.ts';
+import type { Rules } from './rules/rules.ts';
+import type { ClockTrouble, WallClock } from './wall-clock.ts';
 
 export interface ReplicaOptions extends IdentityOptions {
   readonly store: OrderedStore & DataFile;
@@ -60,7 +65,7 @@ export interface ReplicaOptions extends IdentityOptions {
    */
   readonly hash: (bytes: Uint8Array) => Uint8Array;
   /** The code that only members need. Null for a replica that is never a member. */
-  readonly memberParts: MemberParts | null;
+  readonly memberParts: RoleMaker | null;
   /** Randomness for jitter: 0 <= x < 1. */
   readonly random: () => number;
   readonly now: Now;
@@ -143,20 +148,21 @@ export interface ReplicaMeasures {
   readonly requests: number;
 }
 
-export interface ReplicaCore {
-  /** Converts between this replica's clock and feed positions. */
-  readonly bases: FeedPositions;
-  /** The members that count for quorums. */
-  readonly holders: Holders;
-  /** Undefined in the default space. */
-  readonly spaceName: string | undefined;
-  readonly node: string;
-  /** 32 hexadecimal digits. Null until this node belongs to a cluster. */
-  readonly cluster: string | null;
-  /** An operator removed this node from its cluster. */
-  readonly isRemoved: boolean;
-  /** Whether the store was written to since the last `closeBatch`. */
-  readonly isDirty: boolean;
+/** A whole replica. Code that needs only a part of it should ask for that part. */
+export interface ReplicaCore
+  extends ReplicaInput,
+    ReplicaOutput,
+    ReplicaData,
+    ReplicaQuorums,
+    ReplicaSessions,
+    LeafControls,
+    ReplicaReports,
+    ReplicaRepair {
+  readonly admin: ReplicaAdmin;
+}
+
+/** What happens to a replica: local writes, messages, connections and time. */
+export interface ReplicaInput {
   /**
    * Applies the edits as events of this replica, all in the current batch, and returns their dots. `trace` is a trace
    * context of 1–64 bytes, passed to the platforms of the members to which this replica pushes the events.
@@ -167,23 +173,8 @@ export interface ReplicaCore {
    * The effect `removed` follows, even across a restart. Throws `Overloaded` and the errors of `write`.
    */
   removeUnder(prefix: Path, now: Now): RemovalId;
-  /**
-   * Leaves only: sets the key prefixes to hold. New keys arrive with the next connection to a member. Unwanted keys are
-   * evicted once a member has them. Throws `TooManyPrefixes` or `NotPermitted`.
-   */
-  hold(prefixes: readonly string[], now: Now): void;
-  /**
-   * Leaves only: adopts the claims of another token and closes the links. Keys that it does not cover are evicted at
-   * once, and unsent writes that it does not allow are withheld (withholding.ts). Throws `TooManyPrefixes`.
-   */
-  regrant(grant: Grant, now: Now): void;
-  /** The key prefixes that a leaf was asked to hold and that its token covers, or null for all keys. */
-  readonly interests: Prefixes;
-  /** Whether keys outside `interests` are still stored here, waiting to be evicted once a member has them. */
-  readonly isLettingGo: boolean;
-  /** Closes the current batch and returns its number, for `durable`. Call it right before `storage.commit()`. */
-  closeBatch(now: Now): number;
-  durable(batch: number, now: Now): void;
+  /** Sends a local user's presence update to all replicas that hold the key. They emit the effect `presence`. */
+  share(word: PresenceWord, now: Now): void;
   /**
    * Adds a connection that is open in both directions. The replica sends the hello itself.
    *
@@ -203,22 +194,47 @@ export interface ReplicaCore {
   receiving(link: LinkId, now: Now): void;
   /** Reports that a connection has closed. Unknown and already closed links are ignored. */
   disconnect(link: LinkId, now: Now): void;
-  /** Whether a member is suspect or down, and so should be dialled even if a link exists. */
-  isSuspect(node: string): boolean;
-  /** Reports that dialling all addresses of a member failed again. This counts towards marking it down. */
-  dialFailed(node: string, now: Now): void;
   /** Runs timers. Call it no later than `nextTickMs`. Extra calls are harmless. */
   tick(now: Now): void;
-  /** The monotonic time at which `tick` next has work. */
-  nextTickMs(): number;
+  /** Closes every link with a `bye`. The caller then calls `closeBatch` and shuts down. */
+  close(now: Now): void;
+}
+
+/** What the platform must do for a replica. Check it after every input. */
+export interface ReplicaOutput {
   takeEffects(): Effect[];
+  /** Whether the store was written to since the last `closeBatch`. */
+  readonly isDirty: boolean;
+  /** Closes the current batch and returns its number, for `durable`. Call it right before `storage.commit()`. */
+  closeBatch(now: Now): number;
   /**
    * For change feeds: the paths changed in the last closed batch, possibly with duplicates. Call it right after
    * `closeBatch`. Returns null if there were too many.
    */
   takeChanged(): Path[] | null;
-  status(now: Now): ReplicaStatus;
-  measures(): ReplicaMeasures;
+  durable(batch: number, now: Now): void;
+  /** The monotonic time at which `tick` next has work. */
+  nextTickMs(): number;
+}
+
+/** Reading the stored data, and checking a write before it is made. All changes go through `ReplicaInput`. */
+export interface ReplicaData {
+  readonly engine: Engine;
+  /** Converts between this replica's clock and feed positions. */
+  readonly bases: FeedPositions;
+  readonly identity: Identity;
+  /** The large removals in progress. Readers must hide what these have not removed yet. */
+  readonly removals: Removals;
+  /** The write rules. Undefined on a leaf. */
+  readonly rules: Rules | undefined;
+  /** Null in a web page. */
+  readonly wallClock: WallClock | null;
+}
+
+/** Waiting for other members. */
+export interface ReplicaQuorums {
+  /** The members that count for quorums. */
+  readonly holders: Holders;
   /**
    * Waits until `copies` members have these dots durably. `dots` may be a clock of this replica. This node counts if it
    * is a member. If the membership is not known yet, the request waits for it. With `isSloppy`, guest copies of a space
@@ -234,12 +250,22 @@ export interface ReplicaCore {
    * like `awaitCopies`.
    */
   awaitClock(clock: Clock, isWhole: boolean, deadlineMs: number, now: Now): RequestId;
+  /** Cancels a request. No `outcome` effect follows. */
+  cancel(request: RequestId): void;
+  /** Whether `memberIds` is complete: this node has the membership table of a cluster member, or stands alone. */
+  readonly isCounted: boolean;
+  /** Ids of the known members that count towards N. */
+  memberIds(): ReadonlySet<string>;
+  /** Ids of the members that have advertised these dots as durable. Includes this node once they are durable here. */
+  holdersOf(dots: readonly Dot[]): string[];
+}
+
+/** The clocks for sessions and sync points. */
+export interface ReplicaSessions {
   /**
    * Whether this replica has everything reported to be on all members. False if it is new or may have been restored.
    */
   readonly isOneOfAll: boolean;
-  /** Whether this node knows no other node in its cluster, and so may still join another cluster. */
-  readonly isLone: boolean;
   /** Creates a base for a large clock at once, instead of with the next batch or sweep. */
   nameClock(now: Now): void;
   /** For sessions: a small clock. A replica that contains it has the clock and causal contexts of this one. */
@@ -248,18 +274,67 @@ export interface ReplicaCore {
   seenHere(): Clock;
   /** Creates a sync point. It is reached when the peers have what was here, and this replica has what they had. */
   markSync(): { isReached(): boolean };
-  /** Cancels a request. No `outcome` effect follows. */
-  cancel(request: RequestId): void;
-  /** Sends a local user's presence update to all replicas that hold the key. They emit the effect `presence`. */
-  share(word: PresenceWord, now: Now): void;
+}
+
+/** What a leaf holds, and whether its user is present. */
+export interface LeafControls {
+  /** The key prefixes that a leaf was asked to hold and that its token covers, or null for all keys. */
+  readonly interests: Prefixes;
+  /** Whether keys outside `interests` are still stored here, waiting to be evicted once a member has them. */
+  readonly isLettingGo: boolean;
+  /**
+   * Leaves only: sets the key prefixes to hold. New keys arrive with the next connection to a member. Unwanted keys are
+   * evicted once a member has them. Throws `TooManyPrefixes` or `NotPermitted`.
+   */
+  hold(prefixes: readonly string[], now: Now): void;
+  /**
+   * Leaves only: adopts the claims of another token and closes the links. Keys that it does not cover are evicted at
+   * once, and unsent writes that it does not allow are withheld (withholding.ts). Throws `TooManyPrefixes`.
+   */
+  regrant(grant: Grant, now: Now): void;
+  /**
+   * Reports that a leaf's user has left, so that its process may end at any time, or has come back. This affects only
+   * how many actors are created.
+   */
+  setAway(isAway: boolean, now: Now): void;
+}
+
+/** The state of the replica and its node, for people and monitoring. */
+export interface ReplicaReports {
+  readonly node: string;
+  /** 32 hexadecimal digits. Null until this node belongs to a cluster. */
+  readonly cluster: string | null;
+  /** Undefined in the default space. */
+  readonly spaceName: string | undefined;
+  /** An operator removed this node from its cluster. */
+  readonly isRemoved: boolean;
+  /** Whether this node knows no other node in its cluster, and so may still join another cluster. */
+  readonly isLone: boolean;
+  /** Whether clocks have been compared with a connected member. */
+  readonly hasMember: boolean;
   /** All nodes that were ever members, including this one. In a space: its holders. */
   members(): readonly MemberEntry[];
-  /** Ids of the known members that count towards N. */
-  memberIds(): ReadonlySet<string>;
-  /** Whether `memberIds` is complete: this node has the membership table of a cluster member, or stands alone. */
-  readonly isCounted: boolean;
-  /** Ids of the members that have advertised these dots as durable. Includes this node once they are durable here. */
-  holdersOf(dots: readonly Dot[]): string[];
+  status(now: Now): ReplicaStatus;
+  measures(): ReplicaMeasures;
+  /** The current state, for the queries in src/inspect. */
+  subject(now: Now): Subject;
+}
+
+/** Maintenance of the stored data. */
+export interface ReplicaRepair {
+  /** Whether a stored value appears to be corrupt and no peer has supplied the original yet. */
+  readonly isDoubtful: boolean;
+  /**
+   * Repairs what `verify` finds: drops corrupt records, rebuilds the indexes and the fingerprint, and fetches the
+   * missing data from members. Throws `RepairNeedsPeer`, and changes nothing, if no member is connected.
+   */
+  repair(now: Now): void;
+  /** Deletes the journal entries left by an earlier run. */
+  clearJournal(): void;
+}
+
+/** What concerns the node rather than one space. Use it only on the replica of the default space. */
+export interface ReplicaAdmin {
   /** Sets the URLs at which other nodes can dial this one. Changes are replicated. */
   announce(addresses: readonly string[], now: Now): void;
   /** Writes this node's record now, instead of with its first write. */
@@ -274,6 +349,12 @@ export interface ReplicaCore {
   stay(now: Now): void;
   /** Removes a node from the cluster permanently. Throws `MemberUnknown`, `RemoveSelf` or `MemberAlive`. */
   remove(node: string, isForced: boolean, now: Now): void;
+  /** Takes a new id after this node was removed. Throws `NotRemoved`. */
+  rejoin(now: Now): void;
+  /** Whether a member is suspect or down, and so should be dialled even if a link exists. */
+  isSuspect(node: string): boolean;
+  /** Reports that dialling all addresses of a member failed again. This counts towards marking it down. */
+  dialFailed(node: string, now: Now): void;
   /** Whether the token with this id is known here to be revoked. */
   isRevoked(token: string): boolean;
   /** Revokes a token and closes the links of leaves that use it. Throws `InvalidToken`. */
@@ -282,24 +363,4 @@ export interface ReplicaCore {
   noteToken(token: TokenEntry, now: Now): void;
   /** The issued tokens, oldest first. */
   tokens(): ListedToken[];
-  /** Takes a new id after this node was removed. Throws `NotRemoved`. */
-  rejoin(now: Now): void;
-  /**
-   * Repairs what `verify` finds: drops corrupt records, rebuilds the indexes and the fingerprint, and fetches the
-   * missing data from members. Throws `RepairNeedsPeer`, and changes nothing, if no member is connected.
-   */
-  repair(now: Now): void;
-  /** Whether a stored value appears to be corrupt and no peer has supplied the original yet. */
-  readonly isDoubtful: boolean;
-  /** The current state, for the queries in src/inspect. */
-  subject(now: Now): Subject;
-  /** Deletes the journal entries left by an earlier run. */
-  clearJournal(): void;
-  /**
-   * Reports that a leaf's user has left, so that its process may end at any time, or has come back. This affects only
-   * how many actors are created.
-   */
-  setAway(isAway: boolean, now: Now): void;
-  /** Closes every link with a `bye`. The caller then calls `closeBatch` and shuts down. */
-  close(now: Now): void;
 }

@@ -13,7 +13,7 @@ import { notPermitted } from '../cluster/grants.ts';
 import { REVOKED, Tokens } from '../cluster/tokens.ts';
 import type { Core } from '../sync/core.ts';
 import type { Link } from '../sync/link.ts';
-import type { MemberParts } from './member-parts.ts';
+import type { RoleHooks } from './role.ts';
 
 const OUTSIDE_GRANT = [
   'OutsideGrant',
@@ -32,8 +32,7 @@ export function checkIsMember(link: Link): void {
 
 export interface LeavesParts {
   readonly core: Core;
-  /** Null if no leaf can connect to this node. */
-  readonly memberParts: MemberParts | null;
+  readonly roleHooks: Pick<RoleHooks, 'rightsOf'>;
   readonly hangUp: (link: Link, code: string, reason: string) => void;
 }
 
@@ -50,11 +49,9 @@ export class Leaves {
 
   /** Grants a leaf its rights after its hello. Returns the reason to refuse the link, or null to accept it. */
   admit(link: Link): readonly [code: string, reason: string] | null {
-    const { core, memberParts } = this.#parts;
-    if (core.role === 'leaf' || link.info?.role !== 'leaf' || memberParts === null) return null;
-    const grant = link.proven?.grant ?? null;
-    link.rights = new memberParts.LeafRights(link.info.node, grant, core.identity);
-    if (!link.rights.covers(link.info.interests)) return OUTSIDE_GRANT;
+    if (this.#parts.core.role === 'leaf' || link.info?.role !== 'leaf') return null;
+    link.rights = this.#parts.roleHooks.rightsOf(link.info.node, link.proven?.grant ?? null);
+    if (!link.rights?.covers(link.info.interests)) return OUTSIDE_GRANT;
     return this.#isRevoked(link) ? REVOCATION : null;
   }
 

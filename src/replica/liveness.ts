@@ -23,7 +23,7 @@ import type { Link } from '../sync/link.ts';
 import type { PeerClock } from '../sync/peer-clock.ts';
 import { readIds } from '../protocol/ids.ts';
 import type { DetectorOptions, FailureDetector } from '../cluster/detector.ts';
-import type { MemberParts } from './member-parts.ts';
+import type { RoleHooks } from './role.ts';
 
 /** The largest full mesh. In a larger cluster, this node never links to some members (src/node/neighbours.ts). */
 const FULL_MESH_MAX = 50;
@@ -33,8 +33,7 @@ const SILENT_HEARTBEATS = 2.5;
 
 export interface LivenessParts {
   readonly core: Core;
-  /** Null if this node never monitors members. */
-  readonly memberParts: MemberParts | null;
+  readonly roleHooks: Pick<RoleHooks, 'newDetector'>;
   readonly options: DetectorOptions;
   readonly clockOf: (node: string) => PeerClock | undefined;
   /** Returns the number of events that this replica has yet to send to the peer with that clock. */
@@ -73,8 +72,7 @@ export class Liveness {
   }
 
   #newDetector(): FailureDetector | null {
-    const { memberParts, options } = this.#parts;
-    return memberParts === null || this.#core.space ? null : new memberParts.FailureDetector(this.#self, options);
+    return this.#core.space ? null : this.#parts.roleHooks.newDetector(this.#self);
   }
 
   // ---------------------------------------------------------------- inputs

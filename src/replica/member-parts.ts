@@ -1,52 +1,44 @@
-/**
- * The components that a replica needs only if it is a member. Some monitor other members, answer reads, forward writes
- * and schedule expiry. The rest serve connected leaves: they check a leaf's rights, validate its input, judge its
- * writes, find the records that it holds and those that were removed, and store its writer id for reuse.
- *
- * The replica does not import these components; its creator passes them in. That way a web page, which is always a
- * leaf, does not have to load them. The wall clock checks are also listed here to keep them out of web pages, although
- * a leaf in Node does use them.
- */
+/** The roles (role.ts) of a replica outside a web page. */
 import { FailureDetector } from '../cluster/detector.ts';
-import { LeafRights } from '../cluster/grants.ts';
 import { Answers } from '../sync/answers.ts';
-import { packGone } from '../sync/gone.ts';
-import { LeafTrust } from '../sync/leaf-trust.ts';
-import { PathOrder } from '../sync/path-order.ts';
-import { SecondHop } from '../sync/second-hop.ts';
-import { assign } from '../sync/shared-delivery.ts';
-import { BaseMaker, basesOfRound } from './base-maker.ts';
-import { ExpiryTurns } from './expiry-turns.ts';
-import { Parking } from './parking.ts';
+import type { Core } from '../sync/core.ts';
+import type { Link } from '../sync/link.ts';
+import { type Intake, Receiver } from '../sync/receiver.ts';
+import { Sender } from '../sync/sender.ts';
+import { LeafRole } from './leaf-role.ts';
+import { MemberRole } from './member-role.ts';
+import type { Peer } from './peer.ts';
+import type { RoleMaker, RoleParts } from './role.ts';
 import type { Rule } from './rules/rule.ts';
-import { Rules, type RulesParts } from './rules/rules.ts';
-import { Vouching } from './vouching.ts';
-import { WriterIds } from './writer-ids.ts';
 import { WallClock } from './wall-clock.ts';
 
-export const memberParts = {
-  Answers,
-  assign,
-  BaseMaker,
-  basesOfRound,
-  ExpiryTurns,
-  FailureDetector,
-  LeafRights,
-  LeafTrust,
-  Parking,
-  PathOrder,
-  rulesOf: (parts: RulesParts): Rules => new Rules(parts),
-  Seats: WriterIds,
-  SecondHop,
-  packGone,
-  vouchingOf: (...parts: ConstructorParameters<typeof Vouching>): Vouching => new Vouching(...parts),
-  WallClock,
-} as const;
+export type MemberParts = RoleMaker;
 
-export type MemberParts = typeof memberParts;
+/** Creates the role that `ReplicaOptions.role` names. A member applies these write rules. */
+export const memberPartsWith =
+  (rules: readonly Rule[]): RoleMaker =>
+  (parts) =>
+    parts.core.role === 'member' ? new MemberRole(parts, rules) : new MonitoringLeafRole(parts);
 
-/** Returns the components of a member that has these write rules. */
-export const memberPartsWith = (rules: readonly Rule[]): MemberParts => ({
-  ...memberParts,
-  rulesOf: (parts) => new Rules(parts, rules),
-});
+export const memberParts: RoleMaker = memberPartsWith([]);
+
+/** A leaf that also monitors the members and its wall clock, and answers reads. A web page does without that code. */
+class MonitoringLeafRole extends LeafRole {
+  override readonly wallClock: WallClock;
+  readonly #core: Core;
+
+  constructor(parts: RoleParts) {
+    super(parts);
+    this.#core = parts.core;
+    this.wallClock = new WallClock(parts.core);
+  }
+
+  override newDetector(self: string): FailureDetector {
+    return new FailureDetector(self, this.#core.detector);
+  }
+
+  override newPeer(link: Link, intake: Intake, nowMs: number): Peer {
+    const sender = new Sender(this.#core, link, nowMs, Answers);
+    return { link, sender, receiver: new Receiver(this.#core, link, intake, null), traces: null };
+  }
+}

@@ -147,7 +147,7 @@ export class ReadOnlyStore extends Handles<never> {
 
   /** Lists the tokens that were created, oldest first, without their secrets. */
   tokens(): ListedToken[] {
-    return this.#replica.tokens();
+    return this.#replica.admin.tokens();
   }
 
   /** Like `Store.inspect`. Fields about what peers have are null, because only a running node knows that. */

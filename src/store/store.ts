@@ -328,8 +328,8 @@ export class Store extends Handles<Write> {
   async #start(): Promise<void> {
     const { listen: where, swarm, rejoin, journal } = this.#config;
     if (journal === null) this.#node.change((replica) => replica.clearJournal());
-    if (rejoin) this.#node.change((replica, at) => replica.rejoin(at));
-    if (this.#standing.isAlone) this.#node.change((replica, at) => replica.standAlone(at));
+    if (rejoin) this.#node.change((replica, at) => replica.admin.rejoin(at));
+    if (this.#standing.isAlone) this.#node.change((replica, at) => replica.admin.standAlone(at));
     this.#node.change((replica, at) => replica.nameClock(at));
     const signingIn = this.#signIn?.start(this.#node, {
       changed: (needed, renewed) => {
@@ -690,7 +690,7 @@ export class Store extends Handles<Write> {
   async createToken({ name, mode, prefixes = [''], expiresMs = null }: TokenOptions): Promise<string> {
     this.#refuseWhenOver();
     const token = this.#platform.createToken({ mode, prefixes, expiresMs });
-    this.#node.change((replica, at) => replica.noteToken({ ...token.claims, name, createdMs: at.wallMs }, at));
+    this.#node.change((replica, at) => replica.admin.noteToken({ ...token.claims, name, createdMs: at.wallMs }, at));
     await this.#node.flush();
     return token.text();
   }
@@ -736,7 +736,7 @@ export class Store extends Handles<Write> {
    */
   async revokeToken(id: string): Promise<void> {
     this.#refuseWhenOver();
-    this.#node.change((replica, at) => replica.revoke(id, at));
+    this.#node.change((replica, at) => replica.admin.revoke(id, at));
     await this.#node.flush();
   }
 
@@ -751,7 +751,7 @@ export class Store extends Handles<Write> {
   async remove(node: string, { isForced = false }: { readonly isForced?: boolean } = {}): Promise<void> {
     this.#refuseWhenOver();
     this.#platform.removing?.(node);
-    this.#node.change((replica, at) => replica.remove(node, isForced, at));
+    this.#node.change((replica, at) => replica.admin.remove(node, isForced, at));
     await this.#node.flush();
   }
 

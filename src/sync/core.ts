@@ -1,5 +1,5 @@
 /**
- * What the components of a replica share: the engine, the node's identity, counters and logging. replica.ts creates it
+ * What the components of a replica share: the engine, the node's identity, counters and logging. components.ts creates it
  * and passes it to each component.
  */
 import type { Effect, Now, Pace, Role } from '../protocol/terms.ts';

@@ -37,15 +37,14 @@ const NEEDED_MS = 60_000;
 const SPARED_MS = 300_000;
 
 export class Forwarding {
-  /** Null on a leaf. */
-  readonly secondHop: SecondHop | null;
+  /** Set by a member's role. Null on a leaf. */
+  secondHop: SecondHop | null = null;
   readonly #identity: Identity;
   /** The reachable members that were last reported on each link. */
   readonly #reported = new WeakMap<Link, string>();
 
-  constructor(identity: Identity, secondHop: SecondHop | null) {
+  constructor(identity: Identity) {
     this.#identity = identity;
-    this.secondHop = secondHop;
   }
 
   /** Returns the records received on `from` that should be pushed on `to`. A record may occur twice. */

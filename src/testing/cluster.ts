@@ -376,7 +376,7 @@ export class Cluster {
       for (const b of membership.insiders()) {
         if (a === b || a.core === null || membership.isOut(a)) continue;
         const isLinked = this.network.between(a.index, b.index).length > 0;
-        if (isLinked && !a.core.isSuspect(b.id)) continue;
+        if (isLinked && !a.core.admin.isSuspect(b.id)) continue;
         if (isUp(b) && ways.isOpen(a.index, b.index, this.nowMs)) this.connect(a, b);
         else this.#failDial(a, a.core, b);
       }
@@ -384,7 +384,7 @@ export class Cluster {
   }
 
   #failDial(node: SimulatedNode, core: ReplicaCore, { id }: SimulatedNode): void {
-    this.processes.call(node, (now) => core.dialFailed(id, now));
+    this.processes.call(node, (now) => core.admin.dialFailed(id, now));
     this.processes.after(node);
   }
 

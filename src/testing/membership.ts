@@ -81,7 +81,7 @@ export class Membership {
     if (this.#processes.isPaused(node) || this.insiders().length < 2) return false;
     if (this.#processes.statusOf(node).isReturning) return false;
     node.isLeaving = true;
-    this.#processes.call(node, (now) => core.leave(now));
+    this.#processes.call(node, (now) => core.admin.leave(now));
     this.#processes.after(node);
     return true;
   }
@@ -91,7 +91,7 @@ export class Membership {
     const { core } = node;
     if (core === null || !node.isLeaving) return;
     node.isLeaving = false;
-    this.#processes.call(node, (now) => core.stay(now));
+    this.#processes.call(node, (now) => core.admin.stay(now));
     this.#processes.after(node);
   }
 
@@ -103,7 +103,7 @@ export class Membership {
     if (core === null || by.role !== 'member' || node.role !== 'member' || by === node) return false;
     if (this.#processes.isPaused(by) || this.isOut(by) || this.isOut(node) || by.isLeaving) return false;
     if (!core.memberIds().has(node.id)) return false;
-    this.#processes.call(by, (now) => core.remove(node.id, true, now));
+    this.#processes.call(by, (now) => core.admin.remove(node.id, true, now));
     this.#removed.add(node.id);
     this.#oracle.removed(
       node.run.node,
@@ -126,7 +126,7 @@ export class Membership {
         if (node.core?.memberIds().has(id) !== true) continue;
         this.#removed.add(id);
         isAny = true;
-        node.core.remove(id, true, this.#processes.now(node));
+        node.core.admin.remove(id, true, this.#processes.now(node));
         this.#processes.after(node);
       }
     }
@@ -138,7 +138,7 @@ export class Membership {
     const { core } = node;
     if (core === null || this.#processes.isPaused(node) || !this.#processes.statusOf(node).isRemoved) return false;
     this.#oracle.cameBack(node.run.node);
-    this.#processes.call(node, (now) => core.rejoin(now));
+    this.#processes.call(node, (now) => core.admin.rejoin(now));
     node.isLeaving = false;
     this.#processes.after(node);
     // A node makes its new id durable before it does anything else.
@@ -170,7 +170,7 @@ export class Membership {
     const isAlone = insiders.length === 1 || (returning.length === 0 && this.#isFounderGone(insiders));
     const [node] = isAlone ? insiders : returning;
     if (node === undefined || !insiders.every(isWaiting)) return false;
-    this.#processes.call(node, (now) => node.core?.standAlone(now));
+    this.#processes.call(node, (now) => node.core?.admin.standAlone(now));
     this.#processes.after(node);
     return true;
   }

@@ -319,7 +319,7 @@ export function simulateRules(
     cluster.disasters.restore(restored, backup);
     // A store without seeds does this when it opens. A member that stays joining waits for the lost events.
     if (members.length === 1 && restored.role === 'member') {
-      cluster.processes.call(restored, (now) => restored.core?.standAlone(now));
+      cluster.processes.call(restored, (now) => restored.core?.admin.standAlone(now));
       cluster.processes.after(restored);
     }
     cluster.run(100);

@@ -552,7 +552,7 @@ describe('the journal', () => {
     for (let i = 0; i < 5; i++) a.data.counter('n').add(1);
     a.data.set('s').add('e');
     a.data.set('s').add('e');
-    a.replica.announce(['http://a:1'], world.now());
+    a.replica.admin.announce(['http://a:1'], world.now());
     world.settle();
     expect(subjectOf(world, a).journal.entryCount).toBe(0);
     a.data.counter('n').reset();

@@ -140,7 +140,7 @@ describe('a leaf that is to hold less', () => {
     expect(keysOf(leaf)).toEqual(['a0', 'a1', 'a2']);
     // One that has not heard of it meets the leaf first.
     const other = world.node('o');
-    other.replica.standAlone(world.now());
+    other.replica.admin.standAlone(world.now());
     leaf.data.register('a3').set('by the leaf');
     world.connect(leaf, other);
     world.run(2_000);

@@ -53,7 +53,7 @@ describe('a member that falls silent', () => {
     world.tap = ({ from, to, bytes }) => (from === 'c' && to === 'a' ? null : bytes);
     for (let i = 0; i < 4; i++) {
       world.run(3_000);
-      a.replica.dialFailed((nodes[2] as WireNode).replica.node, world.now());
+      a.replica.admin.dialFailed((nodes[2] as WireNode).replica.node, world.now());
     }
     expect(a.verdicts).toEqual(['c suspect']);
     expect(b.verdicts).toEqual([]);
@@ -66,7 +66,7 @@ describe('a member that falls silent', () => {
     mute(world, 'b');
     world.run(14_900);
     expect(a.verdicts).toEqual(['b suspect']);
-    for (let i = 0; i < 3; i++) a.replica.dialFailed(b.replica.node, world.now());
+    for (let i = 0; i < 3; i++) a.replica.admin.dialFailed(b.replica.node, world.now());
     world.run(1_000);
     expect(a.verdicts).toEqual(['b suspect', 'b down']);
   });
@@ -91,14 +91,14 @@ describe('a member that falls silent', () => {
     world.run(6_000);
     expect(a.verdicts).toEqual(['c suspect']);
     const before = c.replica.node;
-    b.replica.remove(before, true, world.now());
+    b.replica.admin.remove(before, true, world.now());
     world.run(20_000);
     expect(a.verdicts).toEqual(['c suspect']);
     expect(statusOf(world, a).members.find(({ node }) => node === before)?.peer).toBeNull();
     world.tap = ({ bytes }) => bytes;
     world.connect(a, c);
     world.run(1_000);
-    c.replica.rejoin(world.now());
+    c.replica.admin.rejoin(world.now());
     world.settle();
     world.connect(a, c);
     world.run(5_000);

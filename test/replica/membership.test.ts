@@ -39,7 +39,7 @@ describe('a member that left', () => {
     const world = new World();
     const [a, , c] = mesh(world, 'a', 'b', 'c') as [WireNode, WireNode, WireNode];
     c.data.register('x').set(1);
-    c.replica.leave(world.now());
+    c.replica.admin.leave(world.now());
     world.run(2_000);
     expect(c.count('member: left')).toBe(1);
     cutAll(world, c);
@@ -103,7 +103,7 @@ describe('a session', () => {
   it('[SESSION] goes on at a member that was away only when that has caught up', () => {
     const world = new World();
     const [a, , c] = mesh(world, 'a', 'b', 'c') as [WireNode, WireNode, WireNode];
-    c.replica.leave(world.now());
+    c.replica.admin.leave(world.now());
     world.run(2_000);
     cutAll(world, c);
     a.data.register('cart').set('tea');
@@ -126,7 +126,7 @@ describe('under constant writing', () => {
     const leaf = world.node('leaf', { ...OPTIONS, role: 'leaf' });
     world.connect(leaf, a);
     world.run(1_000);
-    a.replica.leave(world.now());
+    a.replica.admin.leave(world.now());
     for (let i = 0; i < 50 && a.count('member: left') === 0; i++) {
       leaf.data.register('of the leaf').set(i);
       (i % 2 === 0 ? b : c).data.register(`k${i}`).set(i);

@@ -683,7 +683,7 @@ describe('a leaf that has forgotten its ghosts, at a member that never heard of 
   it('tries now and then, and is heard once nobody else can bring more', () => {
     const world = new World();
     const lost = world.node('lost');
-    lost.replica.standAlone(world.now());
+    lost.replica.admin.standAlone(world.now());
     const leaf = world.node('leaf', { role: 'leaf' });
     const link = world.connect(lost, leaf);
     world.run(500);
@@ -708,7 +708,7 @@ describe('a leaf that has forgotten its ghosts, at a member that never heard of 
     world.run(60_000);
     expect(world.bytes - before, 'checks and heartbeats, and the round a few times').toBeLessThan(8_000);
     expect(next.count('round: leaf ahead of members') - count).toBeLessThan(4);
-    next.replica.standAlone(world.now());
+    next.replica.admin.standAlone(world.now());
     world.run(60_000);
     const actor = leaf.replica.engine.actor as Actor;
     expect(next.replica.engine.clock.intervalsOf(actor)).toEqual(leaf.replica.engine.clock.intervalsOf(actor));

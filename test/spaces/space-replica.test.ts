@@ -44,8 +44,8 @@ describe('identity', () => {
       a.write(setRegister(X, i, 0));
       all.run(0);
     }
-    b.replica.standAlone(all.now);
-    b.replica.announce(['http://127.0.0.1:1'], all.now);
+    b.replica.admin.standAlone(all.now);
+    b.replica.admin.announce(['http://127.0.0.1:1'], all.now);
     all.connect(b, a);
     all.connect(c, b);
     all.run(5_000);

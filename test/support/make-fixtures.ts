@@ -367,8 +367,8 @@ function makeStores(): Made {
     world.node(name, { ...optionsOf(openedAs(name)), ...(name === 'alpha' && { journal: JOURNAL }) }),
   ) as [WireNode, WireNode, WireNode, WireNode];
   const delta = world.node('delta', optionsOf(openedAs('delta', LEAF)));
-  alpha.replica.standAlone(world.now());
-  alpha.replica.announce(['http://192.0.2.1:7717', 'http://[2001:db8::1]:7717'], world.now());
+  alpha.replica.admin.standAlone(world.now());
+  alpha.replica.admin.announce(['http://192.0.2.1:7717', 'http://[2001:db8::1]:7717'], world.now());
   const members = [alpha, beta, gamma, epsilon];
   const links = members.flatMap((a, i) => members.slice(i + 1).map((b) => world.connect(a, b)));
   let leafLink = world.connect(delta, alpha, GRANT);
@@ -396,7 +396,7 @@ function makeStores(): Made {
   // Gamma stays away: deletes wait for it. Epsilon is removed.
   world.connect(alpha, beta);
   leafLink = world.connect(delta, alpha, GRANT);
-  alpha.replica.remove(epsilon.replica.node, true, world.now());
+  alpha.replica.admin.remove(epsilon.replica.node, true, world.now());
   noteTokens(alpha, world);
   alpha.replica.write(
     new Operations(alpha.replica.engine, alpha.replica.identity).remembered(
@@ -424,7 +424,7 @@ function makeOldMember(): WireNode {
   const world = new World();
   world.beginMs = BEGIN_MS;
   const member = world.node('kappa', optionsOf(openedAs('kappa')));
-  member.replica.standAlone(world.now());
+  member.replica.admin.standAlone(world.now());
   member.data.register('first').set(1);
   age(world, member, 260);
   const row = { kind: 'key', name: 'seat', version: 3, value: Uint8Array.of(1) } as const;
@@ -460,10 +460,10 @@ function backup({ store }: WireNode, since: BackupSince | null): { bytes: Uint8A
 
 function noteTokens({ replica }: WireNode, world: World): void {
   const createdMs = world.now().wallMs;
-  replica.noteToken({ ...GRANT, name: 'the shop', createdMs }, world.now());
+  replica.admin.noteToken({ ...GRANT, name: 'the shop', createdMs }, world.now());
   const revoked = { id: '00000000deadbeef', mode: 'read', prefixes: [''], expiresMs: createdMs + 86_400_000 } as const;
-  replica.noteToken({ ...revoked, name: 'lost', createdMs }, world.now());
-  replica.revoke(revoked.id, world.now());
+  replica.admin.noteToken({ ...revoked, name: 'lost', createdMs }, world.now());
+  replica.admin.revoke(revoked.id, world.now());
 }
 
 /** Records of peers of which this replica does not know all: residue of its own, shared by many records, and of nothing else. */

@@ -419,7 +419,11 @@ export const MUTANTS: readonly Mutant[] = [
     rule: 'next-message',
     without: 'a lost or repeated message is noticed',
     patches: [
-      patch('src/replica/replica.ts', 'if (!peer.link.isNext(number))', 'if (!peer.link.isNext(number) && number < 0)'),
+      patch(
+        'src/replica/dispatch.ts',
+        'if (!peer.link.isNext(number))',
+        'if (!peer.link.isNext(number) && number < 0)',
+      ),
     ],
   },
   {
@@ -729,8 +733,8 @@ export const MUTANTS: readonly Mutant[] = [
     without: 'what a peer sends is taken in after what is there was removed',
     patches: [
       patch(
-        'src/replica/replica.ts',
-        'arriving: (records) => this.removals.settleRecords(records),',
+        'src/replica/events.ts',
+        'arriving: (records) => this.#parts.removals.settleRecords(records),',
         'arriving: () => {},',
       ),
     ],
@@ -739,7 +743,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     rule: 'removal-seen',
     without: 'who writes to a record removes first what is there',
-    patches: [patch('src/replica/replica.ts', 'this.removals.settle(paths)', '{}')],
+    patches: [patch('src/replica/components.ts', 'this.removals.settle(paths)', '{}')],
     profile: 'removals',
   },
   {
@@ -747,7 +751,7 @@ export const MUTANTS: readonly Mutant[] = [
     without: 'what expires meanwhile is removed with the rest',
     patches: [
       patch(
-        'src/replica/replica.ts',
+        'src/replica/components.ts',
         'isLeftAlone: (path) => this.removals.notes.isAbout(path),',
         'isLeftAlone: () => false,',
       ),

@@ -319,6 +319,6 @@ export function holdingsOf(replica: Replica, nowMs: number) {
       node: entry.node,
       runs: runs.map((run) => ({ ...run, actor: formatActor(run.actor) })),
     })),
-    tokens: replica.tokens(),
+    tokens: replica.admin.tokens(),
   };
 }

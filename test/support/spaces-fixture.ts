@@ -18,7 +18,7 @@ export function makeSpacesFixture(beginMs: number): SpacesFixture {
   const world = new World();
   world.beginMs = beginMs;
   const member = world.node('lambda', { hash: sha256 });
-  member.replica.standAlone(world.now());
+  member.replica.admin.standAlone(world.now());
   member.data.register('default').set(1);
   world.settle();
   const store = new MemoryStore();

@@ -170,7 +170,7 @@ function cluster(): { world: World; member: WireNode; other: WireNode; last: () 
   member.data.register('app/x').set('in');
   member.data.register('secret').set('out');
   other.data.register('app/y').set('in');
-  member.replica.noteToken({ ...WRITE, name: 'phone', createdMs: 1 }, world.now());
+  member.replica.admin.noteToken({ ...WRITE, name: 'phone', createdMs: 1 }, world.now());
   world.connect(member, other);
   world.run(1_000);
   return { world, member, other, last: () => member.closed.at(-1) };
@@ -295,7 +295,7 @@ describe('what a leaf sends', () => {
   it.each(outside)('[GRANT] is refused, and the link closed: %s', (_what, grant, record) => {
     const { world, member, last } = cluster();
     const before = member.replica.engine.clock.clone();
-    const tokens = member.replica.tokens();
+    const tokens = member.replica.admin.tokens();
     const liar = new Liar(world, member, grant).compare();
     liar.send(recordOf(registerPath('app/ok'), live(OWN, 3, 1)), record(member));
     expect(last()).toBe('NotPermitted');
@@ -303,7 +303,7 @@ describe('what a leaf sends', () => {
     expect(member.replica.engine.clock.equals(before)).toBe(true);
     expect(member.data.register('secret').get()).toBe('out');
     expect(member.data.register('app/x').get()).toBe('in');
-    expect(member.replica.tokens()).toEqual(tokens);
+    expect(member.replica.admin.tokens()).toEqual(tokens);
     expect(liar.heard.at(-1)).toMatchObject({ type: 'bye', code: 'NotPermitted' });
   });
 
@@ -400,7 +400,7 @@ describe('what a leaf sends', () => {
       expect(member.closed).toEqual([]);
       expect(member.replica.engine.clock.has(OWN, 1)).toBe(true);
       expect([member.data.register('app/x').get(), member.data.register('secret').get()]).toEqual(left);
-      expect(member.replica.tokens()).toHaveLength(1);
+      expect(member.replica.admin.tokens()).toHaveLength(1);
       expect(member.replica.status(world.now()).members).toHaveLength(2);
     },
   );
@@ -604,12 +604,12 @@ describe('what a leaf is sent', () => {
     const gone = world.node('gone', { cluster: CLUSTER });
     world.connect(member, gone);
     world.run(1_000);
-    member.replica.remove(gone.replica.node, true, world.now());
+    member.replica.admin.remove(gone.replica.node, true, world.now());
     world.run(1_000);
     const leaf = world.node('leaf', { cluster: CLUSTER, role: 'leaf', interests: ['app/'], grant: READ });
     world.connect(leaf, member, READ);
     world.run(1_000);
-    other.replica.revoke('ab'.repeat(8), world.now());
+    other.replica.admin.revoke('ab'.repeat(8), world.now());
     other.data.register('app/z').set('late');
     other.data.register('secret').set('still');
     world.run(1_000);
@@ -687,14 +687,14 @@ describe('a token', () => {
       },
     );
     new Liar(world, member, tokenOf('bb'.repeat(8), null)).compare();
-    other.replica.revoke('bb'.repeat(8), world.now());
+    other.replica.admin.revoke('bb'.repeat(8), world.now());
     world.run(500);
     expect(member.closed).toEqual(['TokenRevoked']);
-    expect(member.replica.isRevoked('bb'.repeat(8))).toBe(true);
-    expect(member.replica.isRevoked('aa'.repeat(8))).toBe(false);
+    expect(member.replica.admin.isRevoked('bb'.repeat(8))).toBe(true);
+    expect(member.replica.admin.isRevoked('aa'.repeat(8))).toBe(false);
     new Liar(world, member, tokenOf('bb'.repeat(8), null));
     expect(member.closed).toEqual(['TokenRevoked', 'TokenRevoked']);
-    expect(() => other.replica.revoke('nonsense', world.now())).toThrow(
+    expect(() => other.replica.admin.revoke('nonsense', world.now())).toThrow(
       expect.objectContaining({ code: 'InvalidToken' }),
     );
   });
@@ -702,20 +702,20 @@ describe('a token', () => {
   it('[GRANT] that was made is on the list of every member, until a month after its end', () => {
     const { world, member, other } = cluster();
     const { wallMs } = world.now();
-    member.replica.noteToken({ ...tokenOf('aa'.repeat(8), 1), name: 'old', createdMs: 0 }, world.now());
-    member.replica.revoke('aa'.repeat(8), world.now());
+    member.replica.admin.noteToken({ ...tokenOf('aa'.repeat(8), 1), name: 'old', createdMs: 0 }, world.now());
+    member.replica.admin.revoke('aa'.repeat(8), world.now());
     world.run(500);
-    expect(other.replica.tokens().map(({ name, isRevoked }) => [name, isRevoked])).toEqual([
+    expect(other.replica.admin.tokens().map(({ name, isRevoked }) => [name, isRevoked])).toEqual([
       ['old', true],
       ['phone', false],
     ]);
-    other.replica.noteToken({ ...tokenOf('cc'.repeat(8), wallMs), name: 'new', createdMs: wallMs }, world.now());
+    other.replica.admin.noteToken({ ...tokenOf('cc'.repeat(8), wallMs), name: 'new', createdMs: wallMs }, world.now());
     world.run(500);
-    expect(member.replica.tokens()).toMatchObject([
+    expect(member.replica.admin.tokens()).toMatchObject([
       { name: 'phone' },
       { name: 'new', mode: 'write', prefixes: ['app/'] },
     ]);
-    expect(member.replica.isRevoked('aa'.repeat(8))).toBe(false);
+    expect(member.replica.admin.isRevoked('aa'.repeat(8))).toBe(false);
   });
 });
 
@@ -772,7 +772,7 @@ describe('a user token', () => {
     const { wallMs } = world.now();
     const tokens = [{ ...userGrant(wallMs), id: 'cd'.repeat(12) }, userGrant(wallMs, 'bob'), WRITE];
     replica.write([setCutoff('ann', wallMs)], world.now());
-    for (const id of ['ab'.repeat(12), WRITE.id]) replica.revoke(id, world.now());
+    for (const id of ['ab'.repeat(12), WRITE.id]) replica.admin.revoke(id, world.now());
     const revokedAfter = (days: number): boolean[] => {
       world.beginMs += days * DAY_MS;
       world.run(120_000);
@@ -780,7 +780,7 @@ describe('a user token', () => {
     };
     expect(revokedAfter(30.5)).toEqual([true, true, true]);
     expect(revokedAfter(1)).toEqual([false, false, true]);
-    expect(replica.tokens()).toEqual([]);
+    expect(replica.admin.tokens()).toEqual([]);
   });
 });
 

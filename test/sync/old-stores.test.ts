@@ -38,7 +38,7 @@ function aged(count: number) {
   const world = new World();
   const store = new CountingStore();
   const member = world.node('member', { store });
-  member.replica.standAlone(world.now());
+  member.replica.admin.standAlone(world.now());
   for (const key of ['mine/kept', 'mine/doomed']) member.data.register(key).set('tea');
   return { world, store, member, leaves: age(world, member, count) };
 }

@@ -11,7 +11,7 @@ import { type WireNode, World } from '../support/wire.ts';
 function audience(prefixes: readonly string[]): { world: World; member: WireNode; leaves: WireNode[] } {
   const world = new World();
   const member = world.node('member');
-  member.replica.standAlone(world.now());
+  member.replica.admin.standAlone(world.now());
   const leaves = prefixes.map((prefix, i) => world.node(`leaf${i}`, { role: 'leaf', interests: [prefix] }));
   for (const leaf of leaves) world.connect(leaf, member);
   world.run(3_000);

@@ -260,7 +260,7 @@ export class MemberSpaces implements ApiSpaces {
       this.copies !== null || this.#others().every((node) => this.lanes.reachOf(node) !== 'absent');
     await this.#until(isMet, { timeoutMs: Math.min(leftMs(), QUORUM_TIMEOUT_MS), signal });
     const wasOn = this.copies !== null;
-    if (!this.#node.subject().identity.isKnown) this.#node.change((replica, at) => replica.register(at));
+    if (!this.#node.subject().identity.isKnown) this.#node.change((replica, at) => replica.admin.register(at));
     const driver = this.#start();
     this.membersChanged();
     await this.#ask<void>(driver, (machine, at, done) => machine.enable(copies, at, done), signal);

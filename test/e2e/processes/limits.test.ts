@@ -88,7 +88,7 @@ describe('what waits for leaves that take nothing', () => {
     const world = new World();
     const member = world.node('member');
     // Only who is in its cluster answers questions.
-    member.replica.standAlone(world.now());
+    member.replica.admin.standAlone(world.now());
     member.data.register('large').set(new Uint8Array(1_000_000).fill(7));
     const leaves = Array.from({ length: count }, (_, i) => new ScriptedPeer(world, member, 'leaf', i + 1).ready());
     world.run(1_000);

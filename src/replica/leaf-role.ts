@@ -1,0 +1,86 @@
+/** The role of a leaf (role.ts). A leaf serves nobody. Its only task here is to reuse a writer id. */
+import type { FailureDetector } from '../cluster/detector.ts';
+import type { WriterId } from '../cluster/identity.ts';
+import type { Core } from '../sync/core.ts';
+import type { Link } from '../sync/link.ts';
+import { type Intake, Receiver } from '../sync/receiver.ts';
+import { Sender } from '../sync/sender.ts';
+import { OwnWriterId } from './own-writer-id.ts';
+import type { Peer } from './peer.ts';
+import type { RoleHooks, RoleMaker, RoleMessage, RoleParts } from './role.ts';
+import type { WallClock } from './wall-clock.ts';
+
+/** The role of a replica in a web page. */
+export const leafRole: RoleMaker = (parts) => new LeafRole(parts);
+
+export class LeafRole implements RoleHooks {
+  readonly rules = undefined;
+  readonly expiryTurns = null;
+  readonly wallClock: WallClock | null = null;
+  readonly #core: Core;
+  readonly #writerId: OwnWriterId;
+
+  constructor(parts: RoleParts) {
+    this.#core = parts.core;
+    this.#writerId = new OwnWriterId(parts);
+  }
+
+  newDetector(_self: string): FailureDetector | null {
+    return null;
+  }
+
+  newPeer(link: Link, intake: Intake, nowMs: number): Peer {
+    const sender = new Sender(this.#core, link, nowMs, null);
+    return { link, sender, receiver: new Receiver(this.#core, link, intake, null), traces: null };
+  }
+
+  takeWriterId(): WriterId | null {
+    return this.#writerId.take();
+  }
+
+  handle({ link }: Peer, message: RoleMessage): void {
+    if (message.type === 'seat') this.#writerId.given(link, message);
+  }
+
+  caughtUp(link: Link): void {
+    this.#writerId.caughtUp(link);
+  }
+
+  setAway(isAway: boolean): void {
+    if (isAway) this.#writerId.leave();
+    else for (const link of this.#core.links.values()) this.#writerId.ask(link);
+  }
+
+  closing(): void {
+    this.#writerId.end();
+  }
+
+  // ---------------------------------------------------------------- a member's tasks
+
+  assign(): null {
+    return null;
+  }
+
+  inPathOrder(): null {
+    return null;
+  }
+
+  packBases(): undefined {}
+
+  packGone(): null {
+    return null;
+  }
+
+  rightsOf(): null {
+    return null;
+  }
+
+  met(): void {}
+  joined(): void {}
+  actorBegun(): void {}
+  closed(): void {}
+  changed(): void {}
+  sendTrace(): void {}
+  makeBase(): void {}
+  sweep(): void {}
+}
