@@ -3,6 +3,7 @@
 import { fileURLToPath } from 'node:url';
 import { defineConfig } from 'rolldown';
 import webConsole from './bundling/console.ts';
+import { joinDeclarations } from './bundling/join-declarations.ts';
 import { leafOnly } from './bundling/leaf-only.ts';
 import { required } from './bundling/required.ts';
 import { shorten } from './bundling/shorten.ts';
@@ -12,13 +13,13 @@ import manifest from './package.json' with { type: 'json' };
  * dist/browser, which the package has for web pages and a node serves to them.
  *
  * All that a page loads at once is one file: names need not be the same in several, and what is compressed together is smaller.
- * The plugins in bundling/ remove what only a member runs, and shorten internal names.
+ * The plugins in bundling/ remove what only a member runs, shorten internal names and join declarations.
  * test/project/bundle-size.test.ts holds its size. What is imported dynamically has files of its own.
  */
 const browser = defineConfig({
   input: { index: 'src/browser/index.ts' },
   platform: 'browser',
-  plugins: [leafOnly(), shorten()],
+  plugins: [leafOnly(), shorten(), joinDeclarations()],
   // The plugins take about 2 s, which is nearly all of this build.
   checks: { bundlerTimings: false },
   transform: { target: 'es2022' },

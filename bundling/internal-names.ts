@@ -2,9 +2,10 @@
  * Finds the names of methods and class fields that only the bundle itself uses. A minifier must keep every property
  * name, because it cannot tell who else reads it. With the types at hand, we can.
  *
- * A name is *internal* if a class declares it, or a type declares it as a function, and none of these keeps it:
+ * A name is *internal* if a class declares it, a type declares it as a function, or it is one of the parts that a
+ * component is built from (`isWiring`), and none of these keeps it:
  *
- *     data       a type or an object literal has it as a plain value, which may be stored, logged or sent to a tab
+ *     data       another type or object literal has it as a plain value, which may be stored, logged or sent to a tab
  *     public     it is a member of a type that can be reached from the exports of `hearsay`
  *     add-ons    it appears in `hearsay/yjs` or another entry point that a page loads beside the bundle
  *     platform   the language, the DOM or a bundled package declares it
@@ -49,16 +50,27 @@ const isFunction = (node: Node | undefined): boolean =>
   node?.type === 'TSFunctionType' || node?.type === 'FunctionExpression' || node?.type === 'ArrowFunctionExpression';
 
 function classify(program: Node, members: Set<string>, kept: Set<string>): void {
+  const wiring = new Set<Node | null>();
   walk(program, (node, parent) => {
     if (node.type === 'Literal' && typeof node.value === 'string') kept.add(node.value);
     if (node.type === 'TemplateElement') kept.add(node.value.raw);
+    if (isWiring(node, parent)) wiring.add(node);
     const name = keyOf(node);
     if (name === null) return;
     if (node.type === 'TSPropertySignature')
-      (isFunction(node.typeAnnotation?.typeAnnotation) ? members : kept).add(name);
+      (wiring.has(parent) || isFunction(node.typeAnnotation?.typeAnnotation) ? members : kept).add(name);
     else if (node.type !== 'Property') members.add(name);
-    else if (parent?.type === 'ObjectExpression' && !isFunction(node.value)) kept.add(name);
+    else if (parent?.type === 'ObjectExpression' && !wiring.has(parent) && !isFunction(node.value)) kept.add(name);
   });
+}
+
+/** Whether an interface or an object literal lists what a component is built from. Such objects never leave the bundle. */
+function isWiring(node: Node, parent: Node | null): boolean {
+  if (node.type === 'TSInterfaceBody')
+    return parent?.type === 'TSInterfaceDeclaration' && /^Core$|(Parts|Hooks)$/.test(parent.id.name);
+  if (node.type !== 'ObjectExpression') return false;
+  if (parent?.type === 'NewExpression') return !nameOf(parent.callee).endsWith('Error');
+  return node.properties.some((each) => keyOf(each) === 'core' || keyOf(each) === 'engine');
 }
 
 /** The members of the types that `hearsay` exports, of the types that those mention, and so on. */

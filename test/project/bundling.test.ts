@@ -2,6 +2,7 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { describe, expect, test } from 'vitest';
+import { withLets } from '../../bundling/join-declarations.ts';
 import { asLeaf } from '../../bundling/leaf-only.ts';
 import * as inNode from '../../src/index.ts';
 
@@ -47,6 +48,25 @@ describe('shortened names', () => {
     expect(bundle.join()).toContain('watchStatus');
     expect(bundle.join()).not.toContain('takeEffects');
   });
+});
+
+describe('joined declarations', () => {
+  test('functions and constants become variables', () => {
+    const code = 'const a = () => f(); async function f(x) { return x; } var A = class { b = g(); }; function g() {}';
+    expect(withLets('a.js', code)).toBe(
+      'let a = () => f(); let f = async(x)  => { return x; }; let A = class { b = g(); }; let g = ()  => {};',
+    );
+  });
+
+  test.each([
+    'let a = f(); function f() {}',
+    'let a = { f }; function f() {}',
+    'let a = [1].map(() => f()); function f() {}',
+    'let A = class { b = f(); }; new A(); function f() {}',
+    'let A = class { static b = f(); }; function f() {}',
+    'let a = g(); function g() { f(); } function f() {}',
+    'function f() { return this; } function* g() {} var a = 1;',
+  ])('leaves alone: %s', (code) => expect(withLets('a.js', code)).toBe(code));
 });
 
 describe('a page is a leaf', () => {
