@@ -130,6 +130,7 @@ export type ErrorCode =
   | 'SealSpent'
   | 'SessionTooLarge'
   | 'SpaceDeleted'
+  | 'SpaceMismatch'
   | 'SpacesOff'
   | 'SpacesRefused'
   | 'SpaceUnavailable'

@@ -112,6 +112,7 @@ export { type Nearby, nearby, type NearbyOptions } from './discovery/nearby.ts';
 export type { Durability, Snapshot, Storage } from './storage/contract.ts';
 export { type ClusterKey, generateKey, parseKey } from './auth/key.ts';
 export { type IssueOptions, issueToken } from './auth/issuer.ts';
+export type { SpaceStatus } from './node/space-leaves/space-leaf.ts';
 export type { SpaceRight } from './cluster/grants.ts';
 export type { Invitation } from './auth/invitation.ts';
 export { type KeySource, loadKey, saveKey } from './auth/key-file.ts';

@@ -33,7 +33,7 @@ export function checkOptions(options: OpenOptions, token: Token | null): Config 
   check('storage', storage, isStorage, "omitted, 'memory' or a Storage object");
   check('durability', durability, durability === 'strict' || durability === 'relaxed', "'strict' or 'relaxed'");
   const shared = checkShared(options, role);
-  checkHeld(token?.claims, shared.interests ?? []);
+  if (shared.space === undefined) checkHeld(token?.claims, shared.interests ?? []);
   return {
     ...shared,
     dir: null,

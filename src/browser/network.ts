@@ -37,13 +37,13 @@ export class PageNetwork implements Network {
   readonly #mesh: Mesh;
   readonly #look = (): void => this.#mesh.kickAll();
 
-  constructor({ config, node, dial }: PageNetworkOptions) {
+  constructor({ config, node, dial, wrapDial }: PageNetworkOptions) {
     this.#config = config;
     this.#node = node;
     this.#mesh = new Mesh({
       self: () => node.id,
       role: config.role,
-      dial,
+      dial: wrapDial?.(dial) ?? dial,
       accept: (connection, link) => this.#connect(connection, link),
       dialFailed: (peer) => node.dialFailed(peer),
       attemptFailed: (attempt) => {

@@ -4,6 +4,7 @@
  */
 import { memoryStorage } from '../storage/memory.ts';
 import type { Config, OpenOptions } from '../node/options.ts';
+import { LEAF_SPACE_KEY } from '../sync/key-spaces.ts';
 import { opened } from '../store/observer.ts';
 import { Store } from '../store/store.ts';
 import type { StoreHost } from '../store/store-host.ts';
@@ -31,13 +32,14 @@ const randomBytes = (count: number): Uint8Array => crypto.getRandomValues(new Ui
  * - `InvalidOption` or `NotInBrowser` for bad options.
  * - `NotPermitted` for interests that the token does not cover.
  * - `StorageFull` or `StorageFailed` if the browser's storage fails.
- * - `ClusterMismatch` or `UserMismatch` if the options conflict with the existing store.
+ * - `ClusterMismatch`, `SpaceMismatch` or `UserMismatch` if the options conflict with the existing store.
  *
  * If it throws, it holds no resources.
  */
 export async function open(options: OpenOptions): Promise<Store> {
   const { name, fetchToken } = checkOptions(options, null);
-  const { join, interests } = options;
+  const { join, interests, space } = options;
+  const spaces = space === undefined ? null : await import('./space.ts');
   const token = options.token ?? (await invited(name, join));
   const { config, seal } = await configured({ ...options, token });
   const user = config.user ?? config.token?.claims.user;
@@ -51,11 +53,14 @@ export async function open(options: OpenOptions): Promise<Store> {
   const begin: OpenStore = async (kept, { isOpen, given, relay, ...parts }) => {
     const { config, seal, renews } = await current(given, isOpen);
     const fetch = seal && renews && relay ? relay(seal) : fetchToken;
-    return Store.begin({ ...platformOf({ ...config, fetchToken: fetch }, seal), ...parts, storage: kept });
+    const platform = { ...platformOf({ ...config, fetchToken: fetch }, seal), ...parts, storage: kept };
+    return Store.begin(
+      spaces || kept.get(LEAF_SPACE_KEY) ? await (await import('./space.ts')).inSpace(platform) : platform,
+    );
   };
   const { storage } = config;
   const store = await (storage === null
-    ? PageStore.begin(config, begin, own, seal)
+    ? PageStore.begin({ ...config, name: spaces?.nameInSpace(name, space) ?? name }, begin, own, seal)
     : begin(storage === 'memory' ? memoryStorage() : storage, {}));
   const { slot } = (store as unknown as { host: StoreHost }).host;
   slot.files = {
@@ -67,7 +72,8 @@ export async function open(options: OpenOptions): Promise<Store> {
       return seal === null || token === null ? dialInTheOpen : seal.sealedDial(dialSocket, token, self);
     },
   };
-  void seal?.guardViews(slot);
+  if (spaces) spaces.keepOutOfDefault(slot);
+  else void seal?.guardViews(slot);
   return opened(Object.assign(store as Store, standIns(slot)));
 }
 

@@ -263,6 +263,8 @@ export interface ConnectedLeaf {
   readonly state: LinkState;
   /** The remote address of the connection. */
   readonly address: string;
+  /** Absent for the default space. */
+  readonly space?: string;
   /** Wall-clock time at which the leaf connected. */
   readonly sinceMs: number;
   readonly eventsToSend: number;

@@ -18,6 +18,14 @@ export interface RunningNode {
   readonly gateway?: (() => Promise<Gateway>) | undefined;
   /** Undefined on a leaf. */
   readonly spaces?: ApiSpaces | undefined;
+  /** The leaves that sync with this member's spaces, oldest first. */
+  readonly spaceLeaves?: (() => readonly ListedLeaf[]) | undefined;
+}
+
+export interface ListedLeaf {
+  readonly status: LinkStatus;
+  readonly arrival: Arrival | undefined;
+  readonly space?: string;
 }
 
 export interface Arrival {

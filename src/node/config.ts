@@ -9,6 +9,7 @@ import { hostname } from 'node:os';
 import { HearsayError } from '../../crdts/error.ts';
 import { checkHeld } from '../cluster/grants.ts';
 import { ADDRESSES_MAX } from '../cluster/membership.ts';
+import { checkSpaceName } from '../cluster/space-name.ts';
 import { ClusterKey, parseKey } from '../auth/key.ts';
 import { parseToken } from '../auth/token.ts';
 import { NAME_CHARS_MAX } from '../protocol/messages.ts';
@@ -47,7 +48,11 @@ export function checkOptions(options: OpenOptions): Config {
   check('role', role, role === 'member' || role === 'leaf', "'member' or 'leaf'");
   const shared = checkShared(options, role);
   const network = checkNetwork(options, role);
-  checkHeld(network.token?.claims, shared.interests ?? []);
+  if (shared.space !== undefined) {
+    checkSpaceName(shared.space);
+    check('space', shared.space, role === 'leaf', "omitted unless role is 'leaf': members use store.space()");
+    check('listen', options.listen, network.listen === null, 'omitted for a leaf with a space');
+  } else checkHeld(network.token?.claims, shared.interests ?? []);
   return {
     dir: dir ?? null,
     storage: storage ?? null,

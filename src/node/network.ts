@@ -1,5 +1,7 @@
 /** The interface that keeps a store connected. peers.ts implements it for Node, and the browser build for web pages. */
+import type { HearsayError } from '../../crdts/error.ts';
 import type { Sighting } from '../discovery/contract.ts';
+import type { DialOnce } from '../transport/contract.ts';
 import type { MeshStatus } from './mesh.ts';
 import type { DiscoveryStatus } from '../discovery/contract.ts';
 import type { Node } from './node.ts';
@@ -22,6 +24,10 @@ export interface NetworkOptions {
   readonly signIn?: SignIn | undefined;
   /** Called when a node of another cluster is seen on the LAN. */
   readonly stranger: (sighting: Sighting) => void;
+  /** Reports a change of `Platform.status`. With `error`, the store will never sync again. */
+  readonly changed: (error?: HearsayError) => void;
+  /** Wraps the function that opens authenticated connections. */
+  readonly wrapDial?: ((dial: DialOnce) => DialOnce) | undefined;
 }
 
 export interface Listening {

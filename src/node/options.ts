@@ -48,6 +48,12 @@ export interface OpenOptions {
    */
   readonly interests?: readonly string[] | undefined;
   /**
+   * Leaves only: the named space to hold, in place of the default space (docs/guides/SPACES.md). The token must cover
+   * it. A directory belongs to the space that it was created with, and throws `SpaceMismatch` for any other. In a
+   * browser, each space has its own store.
+   */
+  readonly space?: string | undefined;
+  /**
    * The cluster id, 32 hexadecimal digits. Stores of different clusters never sync. Default: the store's existing id; a
    * new store adopts the id of the first peer it meets. Throws `ClusterMismatch` if the store belongs to another
    * cluster.
@@ -196,6 +202,7 @@ export interface Config {
   readonly isNameGiven?: boolean;
   readonly role: Role;
   readonly interests: readonly string[] | undefined;
+  readonly space?: string | undefined;
   readonly cluster: string | undefined;
   readonly join: readonly string[];
   readonly listen: ListenConfig | null;
@@ -235,6 +242,7 @@ const OPTION_NAMES: readonly string[] = [
   'name',
   'role',
   'interests',
+  'space',
   'cluster',
   'join',
   'listen',
@@ -258,6 +266,7 @@ type Shared =
   | 'fetchToken'
   | 'user'
   | 'interests'
+  | 'space'
   | 'cluster'
   | 'join'
   | 'alone'
@@ -297,6 +306,7 @@ export function checkShared(options: OpenOptions, role: Role): Pick<Config, Shar
     fetchToken: typeof token === 'function' ? token : undefined,
     user,
     interests,
+    space: options.space,
     cluster,
     join: checkJoin(options.join ?? []),
     alone,

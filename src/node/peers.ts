@@ -73,7 +73,7 @@ export class Peers implements Network {
     this.#mesh = new Mesh({
       self: () => node.id,
       role,
-      dial: this.#dial(),
+      dial: options.wrapDial?.(this.#dial()) ?? this.#dial(),
       accept: (connection, link) => this.#connect(connection, true, link),
       dialFailed: (peer) => node.dialFailed(peer),
       attemptFailed: (attempt) => {

@@ -87,6 +87,7 @@ export interface SignInEvents {
 export class SignIn {
   readonly #config: Config;
   readonly #storage: OrderedStore;
+  readonly #rightsOf: (claims: TokenClaims) => TokenClaims;
   #node!: Node;
   #events!: SignInEvents;
   #token: Token | null;
@@ -111,11 +112,12 @@ export class SignIn {
   /** The open connections that were made with the current token. */
   readonly #connections = new Set<Connection>();
 
-  /** Throws `UserMismatch`. */
-  constructor(config: Config, storage: OrderedStore) {
+  /** `rightsOf` returns what the claims allow in the store's space. Throws `UserMismatch`. */
+  constructor(config: Config, storage: OrderedStore, rightsOf = (claims: TokenClaims): TokenClaims => claims) {
     const { token, user } = config;
     this.#config = config;
     this.#storage = storage;
+    this.#rightsOf = rightsOf;
     this.#token = token;
     this.#user = userOf(storage, user, token?.claims.user);
     this.#claims = token?.claims ?? (config.fetchToken && savedIn(storage).claims);
@@ -125,21 +127,22 @@ export class SignIn {
     return this.#token;
   }
 
-  /** The claims of the current token. Until the function has returned one, those of the previous run. */
+  /** The rights of the current token. Until the function has returned one, those of the previous run. */
   get claims(): TokenClaims | undefined {
-    return this.#claims;
+    return this.#claims && this.#rightsOf(this.#claims);
   }
 
   get status(): SignInStatus {
     const claims = this.#token?.claims;
+    const rights = this.claims;
     return {
       isNeeded: this.#isNeeded,
       reason: this.#reason,
       user: this.#user ?? null,
       tokenId: claims?.id ?? null,
       expiresMs: claims?.expiresMs ?? null,
-      read: this.#claims?.prefixes ?? [],
-      write: this.#claims === undefined ? [] : writableOf(this.#claims),
+      read: rights?.prefixes ?? [],
+      write: rights === undefined ? [] : writableOf(rights),
     };
   }
 
@@ -250,7 +253,7 @@ export class SignIn {
     }
     const { claims } = token;
     // This also closes the links, which keep the rights and the expiry of the token that opened them.
-    this.#node.change((replica, at) => replica.regrant(claims, at));
+    this.#node.change((replica, at) => replica.regrant(this.#rightsOf(claims), at));
     this.#token = token;
     this.#claims = claims;
     this.#user = user;

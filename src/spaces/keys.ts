@@ -1,6 +1,6 @@
 /**
  * The stored keys of spaces. Numbers are big-endian, and names are UTF-8. The values of `D` and `P` keys end with a
- * checksum (checked.ts), except for `Pu`.
+ * checksum (checked.ts), except for `Pu` and `Pb`.
  *
  *     S copy key      a key of the copy with this number (6 bytes), as the default space would store it
  *     S copy 'mname'  the name of the copy's space, in case its row is lost
@@ -13,9 +13,11 @@
  *     Pl slot         the slot's holder list
  *     Pc              the number of copies, and the participants
  *     Pu user 0 name  this member has created the space for the user
+ *     Pb              the name of a leaf's space; a leaf has none of the other keys
  */
 import { decodeUtf8, encodeUtf8, fromByteString, toByteString } from '../../crdts/bytes.ts';
 import type { Key, OrderedStore } from '../../crdts/store.ts';
+import { LEAF_SPACE_KEY } from '../sync/key-spaces.ts';
 
 export const COPIES = 'S';
 export const ROWS = 'D';
@@ -58,5 +60,6 @@ export const keyInside = (prefix: Key, key: Key): Key =>
   key < prefix ? '' : key < endOf(prefix) ? key.slice(prefix.length) : '\u0100';
 
 /** Whether spaces are enabled in the store, or were restored into it. */
-export const hasSpaces = (store: Pick<OrderedStore, 'range'>): boolean =>
+export const hasSpaces = (store: Pick<OrderedStore, 'get' | 'range'>): boolean =>
+  store.get(LEAF_SPACE_KEY) === undefined &&
   ['P', ROWS, COPIES].some((letter) => [...store.range(letter, endOf(letter), { limit: 1 })].length > 0);

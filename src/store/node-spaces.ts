@@ -5,6 +5,7 @@ import type { SpacesOperator, SpacesWait } from '../http/api-spaces.ts';
 import { check, checkNames, isCount } from '../node/checks.ts';
 import type { Node } from '../node/node.ts';
 import type { Config, OpenOptions } from '../node/options.ts';
+import { SpaceLeafServer } from '../node/space-leaves/server.ts';
 import { leavingError, MemberSpaces } from '../node/spaces/member-spaces.ts';
 import type { SpacesLimits } from '../spaces/contract.ts';
 import { isComposing } from './drafting.ts';
@@ -16,6 +17,7 @@ import type { StoreHost } from './store-host.ts';
 
 export interface StoreSpaces {
   readonly member: MemberSpaces;
+  readonly leaves: SpaceLeafServer;
   readonly standing: Standing;
 }
 
@@ -82,7 +84,11 @@ export function startSpaces(host: StoreHost, node: Node, parts: SpacesParts): St
     enabled: () => (node.guard = () => guard(host)),
   });
   define(async (name: string, options?: SpacesWait) => (await member.open(name, options)).store, member);
-  return { member, standing: new MemberStanding(config, node, member) };
+  return {
+    member,
+    leaves: new SpaceLeafServer(node, member, config),
+    standing: new MemberStanding(config, node, member),
+  };
 }
 
 /** A member is ready only once it also knows whether spaces are enabled. */

@@ -7,6 +7,7 @@ import { isRevoked } from '../cluster/revocations.ts';
 import { setRunningNode } from '../http/running-node.ts';
 import { backupOf } from '../backup/backup.ts';
 import { decodeSince } from '../backup/format.ts';
+import { LEAF_SPACE_KEY } from '../sync/key-spaces.ts';
 import { sha256 } from '../system/hash.ts';
 import { prometheusExporter } from '../telemetry/prometheus.ts';
 import { openSpans } from '../telemetry/spans.ts';
@@ -24,6 +25,7 @@ import type { FileServer } from '../node/file-server.ts';
 import type { Config, OpenOptions } from '../node/options.ts';
 import { Peers } from '../node/peers.ts';
 import { SignIn } from '../node/sign-in.ts';
+import { asksForSpace } from '../node/space-leaves/server.ts';
 import { hex } from '../protocol/terms.ts';
 import { memberPartsWith } from '../replica/member-parts.ts';
 import { withCoordination } from './coordinating.ts';
@@ -33,6 +35,7 @@ import { type MemberAgreement, startAgreement } from './node-agreement.ts';
 import { asksForFiles, startFiles } from './node-files.ts';
 import { splitSpaces, startSpaces, type StoreSpaces } from './node-spaces.ts';
 import { observe } from './observation.ts';
+import type { Platform } from './platform.ts';
 import { splitRules } from './rule-options.ts';
 import { answerForwarded, serve } from './serving.ts';
 import { opened } from './observer.ts';
@@ -46,7 +49,7 @@ import { Store } from './store.ts';
  * - options: `InvalidOption`, or `NotPermitted` if the token does not cover `interests`;
  * - disk: `StorageLocked`, `DirectoryNotWritable`, `StorageFull`, `StorageTorn`, `FormatForeign`, `FormatTooNew`,
  *   `StorageUnavailable`, `StorageFailed`;
- * - conflict with the existing store: `ClusterMismatch`, `RoleChanged`, `UserMismatch`;
+ * - conflict with the existing store: `ClusterMismatch`, `RoleChanged`, `SpaceMismatch`, `UserMismatch`;
  * - listening: `PortInUse`, `PortForbidden`, `AddressUnavailable`.
  */
 export async function open(options: OpenOptions): Promise<Store> {
@@ -63,9 +66,9 @@ export async function open(options: OpenOptions): Promise<Store> {
   let agreement: MemberAgreement | null = null;
   let spaces: StoreSpaces | null = null;
   const memberParts = memberPartsWith(rules);
-  const named = await withSavedName(config, storage);
+  const [named, isBound] = await readSaved(config, storage);
   const vote = await loadVote(config.role === 'member' ? home : null);
-  const begun = Store.begin({
+  const platform: Platform = {
     config: named,
     storage,
     hash: sha256,
@@ -96,7 +99,10 @@ export async function open(options: OpenOptions): Promise<Store> {
       await (spaces?.member.leave(rest, leave) ?? leave(rest));
     },
     removing: (node) => agreement?.operator.checkRemoval(node),
-    closing: async () => void (await Promise.all([agreement?.close(), spaces?.member.stop()])),
+    closing: async () => {
+      spaces?.leaves.close();
+      await Promise.all([agreement?.close(), spaces?.member.stop()]);
+    },
     network: (parts) => {
       const lanes = [agreement?.driver.lanes ?? [], spaces?.member.lanes ?? []].flat();
       return (peers = new Peers(parts, { lanes, spaces: spaces?.member }));
@@ -108,6 +114,7 @@ export async function open(options: OpenOptions): Promise<Store> {
       setRunningNode(parts.store, {
         gateway: gateway && (async () => gateway),
         spaces: spaces?.member,
+        spaceLeaves: () => spaces?.leaves.attached() ?? [],
         links: () => parts.node.status().links,
         arrivalOf: (link) => peers?.arrivals.of(link),
         isRevoked: (_, token) => isRevoked(engine, token),
@@ -118,7 +125,7 @@ export async function open(options: OpenOptions): Promise<Store> {
         hasRules: rules.length > 0,
         accept: (connection, url) => {
           const server = asksForFiles(url) ? files : asksForAgreement(url) ? agreement?.server : null;
-          (server ?? peers)?.accept(connection);
+          (server ?? (asksForSpace(url) ? spaces?.leaves : null) ?? peers)?.accept(connection);
         },
       });
     },
@@ -137,18 +144,23 @@ export async function open(options: OpenOptions): Promise<Store> {
     exporter: (look) =>
       prometheusExporter(async () => ({ ...(await observe(look, dir)), agreement: agreement?.operator.status() })),
     warn: ({ message, code }) => process.emitWarning(message, { type: 'HearsayWarning', code }),
-  });
+    status: () => spaces?.leaves.status() ?? {},
+  };
+  const isInSpace = config.space !== undefined || isBound;
+  const begun = isInSpace
+    ? import('./in-space.ts').then(async ({ inSpace }) => Store.begin(await inSpace(platform)))
+    : Store.begin(platform);
   return begun.then(withCoordination).then(opened, async (error: unknown) => {
     await (agreement ?? vote.disk).close();
     throw error;
   });
 }
 
-/** Closes the storage if it cannot be read. */
-async function withSavedName(config: Config, storage: Storage): Promise<Config> {
-  if (config.isNameGiven === true) return config;
+/** Returns the config with the saved name, and whether the store holds a named space. Closes the storage if it cannot be read. */
+async function readSaved(config: Config, storage: Storage): Promise<[Config, boolean]> {
   try {
-    return { ...config, name: savedName(storage) ?? config.name };
+    const name = (config.isNameGiven === true ? undefined : savedName(storage)) ?? config.name;
+    return [{ ...config, name }, storage.get(LEAF_SPACE_KEY) !== undefined];
   } catch (error) {
     await storage.close();
     throw error;

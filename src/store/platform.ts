@@ -16,6 +16,7 @@ import type { ReplicaOptions } from '../replica/contract.ts';
 import type { MemberParts } from '../replica/member-parts.ts';
 import type { Config } from '../node/options.ts';
 import type { SignIn } from '../node/sign-in.ts';
+import type { SpaceStatus } from '../node/space-leaves/space-leaf.ts';
 import type { WaitOptions } from '../node/waiters.ts';
 import type { DestroyOptions, DestroyParts } from './destroying.ts';
 import type { Inspector, InspectorHost } from './inspector.ts';
@@ -59,6 +60,13 @@ export interface Served {
 /** Why a connection was refused at the port, as counted by transport/ws.ts. */
 export type PortRefusal = 'garbage' | 'handshake' | 'subprotocol' | 'origin' | 'tooMany' | 'badMessage';
 
+export interface SpacesStatus {
+  /** Only with the option `space`: whether the leaf reaches its space, and why not. */
+  readonly space?: SpaceStatus;
+  /** Members only, while spaces are enabled: the connected leaves of spaces. They are not among `links`. */
+  readonly spaceLeaves?: { readonly attached: number; readonly relayed: number };
+}
+
 export interface Platform {
   readonly config: Config;
   /** The store closes it. */
@@ -75,7 +83,7 @@ export interface Platform {
   /** Null if tracing is off. */
   readonly spans: Spans | null;
   /** Holds the token. Undefined without the options `token` and `user`. Throws `UserMismatch`. */
-  readonly signIn?: ((config: Config, storage: Storage) => SignIn) | undefined;
+  readonly signIn?: ((...parts: ConstructorParameters<typeof SignIn>) => SignIn) | undefined;
   /** Called when `status().signIn` may have changed. `renewed` is set once the token function has supplied a token. */
   readonly signInChanged?: ((renewed: Token | null) => void) | undefined;
   readonly destroy: (parts: DestroyParts, options: DestroyOptions) => Promise<void>;
@@ -103,6 +111,8 @@ export interface Platform {
   readonly removing?: (node: string) => void;
   /** Called before the node closes. Must not reject. */
   readonly closing?: () => Promise<void> | undefined;
+  /** Returns more fields of the store's status. */
+  readonly status?: (() => SpacesStatus) | undefined;
   /** Returns a function that renders the metrics as text. */
   readonly exporter: (look: () => Observable) => () => Promise<string>;
   /** Called if the store fails and the app has no `error` listener. */

@@ -14,7 +14,7 @@ import { type Node, now } from '../node/node.ts';
 import type { Config } from '../node/options.ts';
 import { CopyStorage } from '../node/spaces/copy-storage.ts';
 import type { Driver } from '../node/spaces/driver.ts';
-import type { NodeCopy } from '../node/spaces/member-spaces.ts';
+import type { AttachedLeaf, NodeCopy } from '../node/spaces/member-spaces.ts';
 import type { Level } from '../quorum/levels.ts';
 import type { Replica } from '../replica/replica.ts';
 import type { Channel, CopyParts } from '../spaces/contract.ts';
@@ -182,9 +182,10 @@ export class SpaceCopy implements NodeCopy, SharedCopy {
 
   // ---------------------------------------------------------------- for the member
 
-  attachLeaf(connection: Connection, proven: Proven | undefined): void {
+  attachLeaf(connection: Connection, proven: Proven | undefined): AttachedLeaf {
     this.#hasLeaves = true;
-    this.#started.node.connect(connection, { isDialer: false, proven });
+    const { node } = this.#started;
+    return { node, link: node.connect(connection, { isDialer: false, proven }) };
   }
 
   revocationsChanged(): void {

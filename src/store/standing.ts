@@ -34,6 +34,7 @@ export class Standing {
   /** True if there was no other node to wait for when the store started. */
   readonly isAlone: boolean;
   #hasMet = false;
+  #end: HearsayError | undefined;
   /** When this object first noticed that no member is connected. */
   #missedMs: number | undefined;
   readonly #readyWaiters = new Waiters<symbol>();
@@ -114,6 +115,7 @@ export class Standing {
   /** See `Store.ready`. */
   async ready({ timeoutMs, signal }: WaitOptions): Promise<void> {
     if (this.isReady) return;
+    if (this.#end) throw this.#end;
     await this.#readyWaiters.wait(Symbol('ready'), { timeoutMs, signal }, () => {
       const text = `No member was reached in ${timeoutMs} ms. Check status().peers, or open the store with alone: true.`;
       return new HearsayError('Timeout', text, { timeoutMs });
@@ -122,6 +124,7 @@ export class Standing {
 
   /** See `Store.synced`. Call `moved` next, because the store may already be in sync. */
   synced({ timeoutMs, signal }: WaitOptions, mark = this.#node.markSync()): Promise<void> {
+    if (this.#end) throw this.#end;
     return this.#syncWaiters.wait(mark, { timeoutMs, signal }, () => {
       const { links } = this.#node.status();
       const text = `Not in sync with all connected peers after ${timeoutMs} ms (${linksText(links)}). Wait longer, or check status().`;
@@ -145,8 +148,9 @@ export class Standing {
     }
   }
 
-  /** Rejects all waiting callers when the store closes or fails. */
+  /** Rejects all waiting and later callers, when the store closes or fails or its space is deleted. */
   end(error: HearsayError): void {
+    this.#end = error;
     this.#syncWaiters.rejectAll(error);
     this.#readyWaiters.rejectAll(error);
   }

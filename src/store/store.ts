@@ -41,7 +41,7 @@ import { latest } from './latest.ts';
 import { spaceTagOf } from '../quorum/space-tag.ts';
 import { Sessions } from './sessions.ts';
 import { type LeafStatus, Standing } from './standing.ts';
-import type { PortRefusal, Served, Platform } from './platform.ts';
+import type { PortRefusal, Served, Platform, SpacesStatus } from './platform.ts';
 import { type Demand, StoreHost } from './store-host.ts';
 import { checkWait, checkWriteOptions, Session, View, type WriteOptions } from './view.ts';
 import type { Watch, WatchOptions } from './watch.ts';
@@ -77,7 +77,7 @@ export interface StoreEvents {
   status: [status: StoreStatus];
 }
 
-export interface StoreStatus extends Omit<ReplicaStatus, 'sync'> {
+export interface StoreStatus extends Omit<ReplicaStatus, 'sync'>, SpacesStatus {
   /**
    * The overall sync state. It is also `cut off` if the node has a cluster to join and has not reached a member yet.
    * Null for a read-only store.
@@ -319,6 +319,10 @@ export class Store extends Handles<Write> {
       node,
       signIn,
       stranger: (sighting) => this.#emitter.emit('stranger', sighting),
+      changed: (error) => {
+        if (error) this.#standing.end(error);
+        this.#emitter.emitSafely('status', this.status());
+      },
     });
     this.#standing = platform.standing?.(node) ?? new Standing(config, node, platform.memory);
     this.#export = platform.exporter(() => this.#observe());
@@ -766,6 +770,7 @@ export class Store extends Handles<Write> {
       ...this.#standing.status(),
       ...(this.#config.role === 'leaf' && { leaf: this.#standing.leaf() }),
       ...(this.#signIn && { signIn: this.#signIn.status }),
+      ...this.#platform.status?.(),
       state,
       failure: failure === undefined ? null : { code: failure.code, message: failure.message },
       storage: { kind, dir: this.#config.dir, pendingBytes },

@@ -29,7 +29,7 @@ export const KEY_SPACES: Readonly<Record<string, string>> = {
   J: 'the journal, by path',
   S: 'the copies of spaces, each with keys of the kinds above',
   D: 'the directory of spaces',
-  P: "the directory's indexes, the holder lists, and the settings of spaces",
+  P: "the directory's indexes, the holder lists, the settings of spaces, and the name of a leaf's space",
 };
 
 /** The kinds that hold spaces (src/spaces/keys.ts). Their keys have no shard number. */
@@ -37,3 +37,6 @@ export const SPACES_KINDS: readonly string[] = ['D', 'P', 'S'];
 
 /** In a member's copy of a space: the name of that space. */
 export const COPY_NAME_KEY = 'mname';
+
+/** In the store of a leaf that holds a named space: its name. The letter raises the format, so older builds refuse the store. */
+export const LEAF_SPACE_KEY = 'Pb';

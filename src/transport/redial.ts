@@ -36,7 +36,7 @@ export const KICK_PAUSE_MS = 1_000;
 
 /**
  * Close codes that will recur until an operator intervenes: a different cluster, an incompatible version, a missing
- * key, a removed node, a rejected or insufficient token, or a forbidden page origin.
+ * key, a removed node, a rejected or insufficient token, a forbidden page origin, or a refused space.
  */
 const REFUSALS: ReadonlySet<string> = new Set([
   'ClusterMismatch',
@@ -54,6 +54,8 @@ const REFUSALS: ReadonlySet<string> = new Set([
   'OriginForbidden',
   'Removed',
   'PeerRemoved',
+  'SpacesOff',
+  'TooManySpaces',
 ]);
 export const isRefusal = (code: string): boolean => REFUSALS.has(code);
 
@@ -62,8 +64,8 @@ export const isRefusal = (code: string): boolean => REFUSALS.has(code);
  */
 const isNeedless = (code: string): boolean => code === 'SelfConnection' || code === 'Duplicate';
 
-/** This leaf closed the link to change its prefixes. That is not a failure. */
-const isOwnWish = (code: string): boolean => code === 'PrefixesChanged';
+/** This leaf closed the link to change its prefixes, or the holders of its space have changed. That is not a failure. */
+const isOwnWish = (code: string): boolean => code === 'PrefixesChanged' || code === 'HoldersChanged';
 
 /** The failure count that gives the highest ceiling. */
 const POINTLESS_FAILURES = 7;

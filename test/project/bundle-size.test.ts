@@ -8,7 +8,7 @@ import { gzipSync } from 'node:zlib';
 import { expect, test } from 'vitest';
 
 /** Raising one is a decision: each kilobyte is waited for. */
-const GZIP_BYTES_MAX = { page: 109_900, seal: 14_700, agreement: 15_000 } as const;
+const GZIP_BYTES_MAX = { page: 109_900, seal: 14_700, agreement: 15_000, space: 9_300 } as const;
 
 const BUILD = fileURLToPath(new URL('../../dist/browser/', import.meta.url));
 
@@ -48,4 +48,12 @@ test(`agreed keys, locks and queues add at most ${GZIP_BYTES_MAX.agreement} byte
   console.log(`agreement in a page: ${bytes} bytes gzipped (at most ${GZIP_BYTES_MAX.agreement})`);
   expect(bytes).toBeGreaterThan(1_000);
   expect(bytes).toBeLessThanOrEqual(GZIP_BYTES_MAX.agreement);
+});
+
+test(`the option space adds at most ${GZIP_BYTES_MAX.space} bytes`, () => {
+  const chunk = readdirSync(BUILD).find((name) => /^space-[0-9a-f]+\.js$/.test(name)) ?? 'space is missing';
+  const bytes = gzipBytesOf([...loadedWith(chunk)].filter((name) => !atOnce.has(name)));
+  console.log(`a space in a page: ${bytes} bytes gzipped (at most ${GZIP_BYTES_MAX.space})`);
+  expect(bytes).toBeGreaterThan(1_000);
+  expect(bytes).toBeLessThanOrEqual(GZIP_BYTES_MAX.space);
 });

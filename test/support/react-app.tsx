@@ -73,6 +73,17 @@ export function Visitor({ room, name }: { room: string; name?: string | undefine
   return text;
 }
 
+export function Visits(): ReactNode {
+  const counter = useStore().counter('visits');
+  const visits = useValue(counter);
+  const space = useStatus((status) => status.space);
+  return (
+    <button type="button" id={space?.name} onClick={() => void counter.add(1)}>
+      {`[${space?.name} ${space?.state} ${visits}]`}
+    </button>
+  );
+}
+
 export function Sync(): ReactNode {
   return useStatus((status) => status.sync);
 }

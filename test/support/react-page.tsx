@@ -6,7 +6,7 @@ import { createRoot, hydrateRoot, type Root } from 'react-dom/client';
 import { collection } from '../../src/collections/index.ts';
 import type { Store } from '../../src/index.ts';
 import { StoreProvider, type StoreProviderProps } from '../../src/react/index.ts';
-import { Boundary, Filtered, renders, Summary, Sync, Tasks, tasks, Visitor } from './react-app.tsx';
+import { Boundary, Filtered, renders, Summary, Sync, Tasks, tasks, Visitor, Visits } from './react-app.tsx';
 
 const element = document.body.appendChild(document.createElement('main'));
 let root: Root | undefined;
@@ -53,6 +53,15 @@ const app = {
   show(store: Given, view: keyof typeof VIEWS, first = '', second?: string): string {
     flushSync(() => (root ??= createRoot(element)).render(treeOf(store, VIEWS[view](first, second))));
     return element.textContent;
+  },
+  /** Shows one provider per space, each with the visits in its space. */
+  showSpaces(spaces: readonly string[], options: OpenOptions): void {
+    const providers = spaces.map((space) => (
+      <StoreProvider key={space} store={() => app.open({ ...options, space })}>
+        <Visits />
+      </StoreProvider>
+    ));
+    flushSync(() => (root ??= createRoot(element)).render(<StrictMode>{providers}</StrictMode>));
   },
   hydrate(store: Given, html: string): Element | null {
     element.innerHTML = html;

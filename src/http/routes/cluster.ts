@@ -112,6 +112,13 @@ const STATUS: Schema = object(
           'Present on a leaf. `onlyHere`: writes that no member is known to have. `savedOn`: members that have all writes. `offlineSinceMs`: since when no member has been connected.',
       },
     ),
+    'spaceLeaves?': object(
+      { attached: COUNT, relayed: COUNT },
+      {
+        description:
+          'Present while spaces are enabled: the leaves that sync with a space here, and those that this member relays.',
+      },
+    ),
     peers: object({
       targets: list(TARGET),
       dialling: COUNT,

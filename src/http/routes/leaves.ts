@@ -1,6 +1,6 @@
 /** The route that lists connected leaves. A member may have thousands, so the node does the searching and paging. */
 import { writableOf } from '../../cluster/grants.ts';
-import { runningNodeOf } from '../running-node.ts';
+import { type ListedLeaf, runningNodeOf } from '../running-node.ts';
 import { type Answer, type Call, json, type Route } from '../route.ts';
 import { COUNT, ID, integer, list, NUMBER, object, oneOf, orNull, TEXT } from '../schema.ts';
 
@@ -14,6 +14,7 @@ const LEAF = object(
     name: TEXT,
     state: oneOf('hello', 'comparing', 'syncing', 'equal'),
     address: TEXT,
+    'space?': { ...TEXT, description: 'Absent for the default space.' },
     sinceMs: NUMBER,
     eventsToSend: COUNT,
     eventsToReceive: COUNT,
@@ -40,7 +41,8 @@ export const LEAF_ROUTES: readonly Route[] = [
     query: {
       search: {
         schema: TEXT,
-        description: 'Only leaves whose name, id, address, user, token or prefixes contain this text, in any case.',
+        description:
+          'Only leaves whose name, id, address, space, user, token or prefixes contain this text, in any case.',
       },
       after: { schema: { ...TEXT, pattern: '^[0-9]{1,15}$' }, description: 'The `next` value of the previous page.' },
       limit: { schema: integer(1, LIMIT_MAX), description: `The most items to return. Default: ${LIMIT_DEFAULT}.` },
@@ -61,9 +63,11 @@ function listLeaves({ store, query }: Call): Answer {
   const tokens = store.tokens() as readonly { readonly id: string; readonly name: string }[];
   const tokenNames = new Map(tokens.map(({ id, name }) => [id, name]));
   const search = (query.text('search') ?? '').toLowerCase();
-  const matching = (running?.links() ?? []).flatMap(
-    ({ link, node, name, role, state, eventsToSend, eventsToReceive }) => {
-      const arrival = role === 'leaf' ? running?.arrivalOf(link) : undefined;
+  const links = (running?.links() ?? []).filter(({ role }) => role === 'leaf');
+  const leaves: ListedLeaf[] = links.map((status) => ({ status, arrival: running?.arrivalOf(status.link) }));
+  const matching = leaves
+    .concat(running?.spaceLeaves?.() ?? [])
+    .flatMap(({ status: { link, node, name, state, eventsToSend, eventsToReceive }, arrival, space }) => {
       if (arrival === undefined) return [];
       const { address, sinceMs, grant } = arrival;
       const token = grant && {
@@ -74,11 +78,10 @@ function listLeaves({ store, query }: Call): Answer {
         prefixes: grant.prefixes,
         writable: writableOf(grant),
       };
-      const texts = [name, node, address, token?.id, token?.name, token?.user, ...(token?.prefixes ?? [])];
+      const texts = [name, node, address, space, token?.id, token?.name, token?.user, ...(token?.prefixes ?? [])];
       if (!texts.some((text) => text?.toLowerCase().includes(search))) return [];
-      return [{ link, node, name, state, address, sinceMs, eventsToSend, eventsToReceive, token }];
-    },
-  );
+      return [{ link, node, name, state, address, sinceMs, eventsToSend, eventsToReceive, token, space }];
+    });
   const after = Number(query.text('after') ?? 0);
   const rest = matching.filter(({ link }) => link > after);
   const items = rest.slice(0, query.number('limit') ?? LIMIT_DEFAULT);

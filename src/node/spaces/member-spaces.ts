@@ -39,10 +39,16 @@ import { Driver } from './driver.ts';
 import { NameWatch } from './name-watch.ts';
 import { type AcceptTunnel, headerOf, Tunnels } from './tunnels.ts';
 
+/** A leaf's link, and the node of its space. There is no link if that node is closing. */
+export interface AttachedLeaf {
+  readonly node: Node;
+  readonly link: LinkId | void;
+}
+
 /** A loaded copy with a `Node` of its own. */
 export interface NodeCopy extends RunningCopy {
   /** Takes ownership of a leaf's connection. */
-  attachLeaf(connection: Connection, proven: Proven | undefined): void;
+  attachLeaf(connection: Connection, proven: Proven | undefined): AttachedLeaf;
   /** Closes the links of leaves whose tokens are revoked. */
   revocationsChanged(): void;
   /** Lets open documents write their buffered changes. */
@@ -416,18 +422,19 @@ export class MemberSpaces implements ApiSpaces {
    * `HoldersChanged` unless this member is a serving holder; the caller must then close the connection. The connection's
    * callbacks are set only when this resolves.
    */
-  attachLeaf(name: string, connection: Connection, proven: Proven | undefined): Promise<void> {
+  attachLeaf(name: string, connection: Connection, proven: Proven | undefined): Promise<AttachedLeaf> {
     return this.#pin(name, {}, (copy, release) => {
       if (!this.#on().machine.isServing(name)) {
         release();
         throw new HearsayError('HoldersChanged', 'This member does not serve the space now. Connect again.');
       }
-      copy.attachLeaf(connection, proven);
+      const attached = copy.attachLeaf(connection, proven);
       const { onClose } = connection;
       connection.onClose = (code, reason) => {
         onClose(code, reason);
         release();
       };
+      return attached;
     });
   }
 

@@ -145,6 +145,44 @@ describe.skipIf(command === undefined).each([
     expect(await rendersOf(page)).toEqual(['list of 999']);
   });
 
+  test.runIf(plugins.length === 0)('spaces work side by side, in two tabs, and after switching', async () => {
+    const { node } = await start(0);
+    await node.spaces.enable();
+    const token = await node.issueToken({ user: 'ann', spaces: [{ prefix: '', mode: 'write' }] });
+    const options = { name: `store ${storeCount++}`, join: [`http://127.0.0.1:${node.port}`], token };
+    const show = (page: Page, spaces: string[]): Promise<void> =>
+      page.evaluate(([names, rest]) => app.showSpaces(names, rest), [spaces, options] as const);
+    const [leader, follower] = [await newPage(), await newPage()];
+    await show(leader, ['a', 'b']);
+    await shows(leader, '[a connected 0][b connected 0]');
+    await show(follower, ['a']);
+    await follower.click('#a');
+    await using b = await node.space('b');
+    await b.counter('visits').add(5);
+    await shows(leader, '[a connected 1][b connected 5]');
+    expect(node.status().spaceLeaves?.attached).toBe(2);
+
+    await show(leader, ['c', 'b']);
+    await shows(leader, '[c connected 0][b connected 5]');
+    await follower.click('#a');
+    await using a = await node.space('a');
+    await eventually(() => expect(a.counter('visits').get()).toBe(2));
+
+    await show(follower, ['b']);
+    await shows(follower, '[b connected 5]');
+    await node.spaces.delete('b');
+    await shows(follower, '[b deleted 5]');
+    await follower.evaluate(() => app.stores[0]?.destroy());
+    await node.close();
+    await show(leader, ['a']);
+    await shows(leader, '[a connecting 2]');
+    const names = await leader.evaluate(async () => (await indexedDB.databases()).map(({ name }) => name ?? ''));
+    const ofSpaces = names.filter((name) => name.includes(`"${options.name}"`));
+    expect(ofSpaces.map((name) => /space "(.)"/.exec(name)?.[1] ?? '').toSorted()).toEqual(['a', 'c']);
+    // Earlier builds refuse such a long name.
+    for (const name of ofSpaces) expect(name.replace('hearsay: ', '').length).toBeGreaterThan(64);
+  });
+
   test('typing in the middle of an input keeps its text and caret during remote changes, in a leader and a follower', async () => {
     const { node, newTab } = await start(2);
     const pages = [await newTab(), await newTab()];
