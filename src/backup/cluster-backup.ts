@@ -10,10 +10,9 @@
  * So the member needs room for eight spaces besides its own.
  */
 import type { HearsayError } from '../../crdts/error.ts';
-import { SLOTS } from '../protocol/spaces.ts';
-import type { Loan, QuorumRow, QuorumRows } from '../spaces/quorum-reads.ts';
+import type { ClusterSource } from '../node/spaces/member-spaces.ts';
+import type { Loan, QuorumRow } from '../spaces/quorum-reads.ts';
 import { StoredSpaces } from '../spaces/stored.ts';
-import type { Snapshot } from '../storage/contract.ts';
 import { sha256 } from '../system/hash.ts';
 import { Streaming } from './backup.ts';
 import { piecesOf } from './pieces.ts';
@@ -22,18 +21,6 @@ import { deletionPiece, piecesOfRow } from './spaces-backup.ts';
 
 const SLOTS_AT_ONCE = 32;
 const LOANS_MAX = 8;
-
-/** What a backup needs from a running member. The reads reject with `QuorumNotReached`. */
-export interface ClusterSource {
-  /** A snapshot with everything that the earlier calls have read. */
-  snapshot(): Promise<Snapshot>;
-  /** Reads the default space from a quorum. */
-  refresh(): Promise<unknown>;
-  unreachableSlots(): readonly number[];
-  rows(slot: number, after: string): Promise<QuorumRows>;
-  /** Reads a space from a quorum. Also rejects with `SpaceDeleted`. */
-  borrow(name: string): Promise<Loan>;
-}
 
 export async function* clusterBackupOf(
   source: ClusterSource,
@@ -78,7 +65,7 @@ export async function* clusterBackupOf(
 
 /** Yields the rows of all slots, up to `SLOTS_AT_ONCE` pages at a time. */
 async function* rowsOfCluster(source: ClusterSource, signal: AbortSignal | undefined): AsyncGenerator<QuorumRow[]> {
-  const todo = Array.from({ length: SLOTS }, (_, slot) => ({ slot, after: '' }));
+  const todo = Array.from({ length: source.slotCount }, (_, slot) => ({ slot, after: '' }));
   while (todo.length > 0) {
     signal?.throwIfAborted();
     const pages = todo.splice(0, SLOTS_AT_ONCE).map(async ({ slot, after }) => {

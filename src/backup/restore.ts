@@ -376,7 +376,8 @@ export class Building {
 
 function refuseOther(file: string, header: BackupHeader, before: BackupHeader | null): void {
   if (before === null && header.since === null) return;
-  if (before !== null && (header.node !== before.node || header.cluster !== before.cluster)) {
+  // The cluster may differ: a store gets its id when it first meets a peer or enables spaces.
+  if (before !== null && header.node !== before.node) {
     const text = `${file} is a backup of a different node than the files before it.`;
     throw new HearsayError('BackupForeign', text, { file, node: header.node, before: before.node });
   }

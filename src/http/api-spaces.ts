@@ -57,6 +57,12 @@ export interface SpacesOperator {
   placement(): Placement;
   /** Resolves when this member knows of no unfinished move, and has handed over its guest copies. Throws `Timeout`. */
   settled(options?: SpacesWait): Promise<void>;
+  /**
+   * Streams a full backup of the default space and all other spaces, each read from a quorum. `timeoutMs` limits each
+   * wait for other members, and defaults to 30 s. Throws `QuorumNotReached`, whose facts name the `slots`, or like
+   * `Store.backup`.
+   */
+  backup(options?: SpacesWait): AsyncGenerator<Uint8Array, void>;
 }
 
 /** An open space. Operations on the cluster, such as `remove`, are not available on it. */

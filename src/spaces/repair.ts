@@ -27,7 +27,7 @@ function rewrite({ context, directory, lists, owners }: RepairParts, key: Key, s
   else if (key === SETTINGS) owners.rewrite();
   else if (key === NEXT_COPY) directory.repairNextCopy();
   else if (key.startsWith(SLOT_SUMS) && slot < SLOTS) directory.repairSum(slot);
-  else if (key.startsWith(LISTS) && slot < SLOTS) lists.rewrite(lists.at(slot));
+  else if (key.startsWith(LISTS) && slot < context.slotCount) lists.rewrite(lists.at(slot));
 }
 
 /** Gives a copy its row back. If the space has a new copy by now, or the name is lost too, the keys are deleted. */

@@ -1,5 +1,6 @@
 /** Sets up `store.space` and `store.spaces` for a store on Node. src/node/spaces/ and space-copy.ts have the parts. */
 import { HearsayError } from '../../crdts/error.ts';
+import { clusterBackupOf } from '../backup/cluster-backup.ts';
 import { isRevoked } from '../cluster/revocations.ts';
 import type { SpacesOperator, SpacesWait } from '../http/api-spaces.ts';
 import { check, checkNames, isCount } from '../node/checks.ts';
@@ -81,6 +82,7 @@ export function startSpaces(host: StoreHost, node: Node, parts: SpacesParts): St
     logger: config.logger,
     limits,
     load: (...given) => new SpaceCopy(setting, ...given),
+    backup: clusterBackupOf,
     enabled: () => (node.guard = () => guard(host)),
   });
   define(async (name: string, options?: SpacesWait) => (await member.open(name, options)).store, member);
@@ -118,6 +120,7 @@ const LEAF_OPERATOR: SpacesOperator = {
   list: rejectOnLeaf,
   delete: rejectOnLeaf,
   settled: rejectOnLeaf,
+  backup: refuseOnLeaf,
   watch: refuseOnLeaf,
   where: refuseOnLeaf,
   placement: refuseOnLeaf,

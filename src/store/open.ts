@@ -129,7 +129,9 @@ export async function open(options: OpenOptions): Promise<Store> {
         },
       });
     },
-    inspector: (host) => new Inspector(host),
+    inspector: (host) =>
+      new Inspector({ ...host, repairSpaces: async (...given) => spaces?.member.repair(...given) ?? null }),
+    flushSpaces: () => spaces?.member.flush(),
     backup: ({ since, signal }) => {
       const earlier = since === undefined ? null : decodeSince(since);
       return (snapshot) => backupOf(snapshot, earlier, signal);

@@ -96,6 +96,8 @@ export interface Platform {
    * Validates the options, then returns a function that backs up a snapshot. That function does not close the snapshot.
    */
   readonly backup: (options: BackupOptions) => (snapshot: Snapshot) => AsyncGenerator<Uint8Array, void>;
+  /** Members only: makes the writes to spaces durable. Called before a snapshot. */
+  readonly flushSpaces?: () => Promise<void> | undefined;
   readonly createToken: (claims: Omit<TokenClaims, 'id'>) => Token;
   /** Absent in a page, whose store refuses these calls itself. */
   readonly userTokens?: (node: Node) => UserTokens;

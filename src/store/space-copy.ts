@@ -7,7 +7,8 @@ import { HearsayError } from '../../crdts/error.ts';
 import { backupOf } from '../backup/backup.ts';
 import { decodeSince } from '../backup/format.ts';
 import type { Proven } from '../cluster/grants.ts';
-import type { ApiSpace } from '../http/api-spaces.ts';
+import type { ApiSpace, SpacesWait } from '../http/api-spaces.ts';
+import { QUORUM_TIMEOUT_MS } from '../node/limits.ts';
 import type { Log, Logger } from '../node/logger.ts';
 import type { Network } from '../node/network.ts';
 import { type Node, now } from '../node/node.ts';
@@ -71,7 +72,7 @@ export class SpaceCopy implements NodeCopy, SharedCopy {
       driver.machine.setNow(now());
       parts.demand(isSloppy);
     };
-    const platform = this.#platformOf(setting, parts, demand);
+    const platform = this.#platformOf(setting, parts, driver, demand);
     Store.begin(platform).catch((cause: unknown) => {
       if (this.failure !== undefined) return;
       platform.config.logger.error({ cause }, 'cannot start the replica of a space');
@@ -83,7 +84,7 @@ export class SpaceCopy implements NodeCopy, SharedCopy {
     throw loadError(name);
   }
 
-  #platformOf(setting: CopySetting, parts: CopyParts, demand: (isSloppy?: boolean) => void): Platform {
+  #platformOf(setting: CopySetting, parts: CopyParts, driver: Driver, demand: (isSloppy?: boolean) => void): Platform {
     const { name, slot, actor } = parts;
     const { memberParts, spans, guard, isConnected } = setting;
     const logger = this.#loggerOf(setting.config.logger);
@@ -101,6 +102,18 @@ export class SpaceCopy implements NodeCopy, SharedCopy {
         const store = host.slot.store as Store;
         this.#started = { store, host, node, replica, space: new SpaceReplica(replica), standing };
         node.guard = () => guard(host);
+      },
+      backup: ({ since, signal }) => {
+        const earlier = since === undefined ? null : decodeSince(since);
+        // The copy's own snapshot lacks the directory and the member's identity.
+        return async function* () {
+          const snapshot = driver.storage.snapshot();
+          try {
+            yield* backupOf(snapshot, earlier, signal, name);
+          } finally {
+            snapshot.close();
+          }
+        };
       },
       standing: () => this.#started.standing,
       network: () => ({ ...NO_NETWORK, status: setting.peers }),
@@ -192,8 +205,22 @@ export class SpaceCopy implements NodeCopy, SharedCopy {
     if (this.#hasLeaves) this.#started.node.run(() => this.#started.space.revocationsChanged(now()));
   }
 
-  flush(): void {
-    if (this.#hasHandles) this.store.flush().catch(() => {});
+  async flush(): Promise<void> {
+    if (this.#hasHandles || this.isDirty) await this.store.flush().catch(() => {});
+  }
+
+  refresh(wait: SpacesWait): Promise<unknown> {
+    return this.store.refresh('', { ...wait, isPrefix: true, r: 'quorum' });
+  }
+
+  /** Loading the copy has corrected its directory row already. */
+  async repair(signal: AbortSignal | undefined): Promise<string | undefined> {
+    // A repair needs a connected holder. Without one, its report says so.
+    await this.store.synced({ timeoutMs: QUORUM_TIMEOUT_MS, signal }).catch(() => {});
+    let notRepaired: string | undefined;
+    for await (const { event, data } of this.store.inspect().verify({ repair: true, signal }))
+      if (event === 'report') notRepaired = data.notRepaired;
+    return notRepaired;
   }
 
   async close(): Promise<void> {
@@ -231,10 +258,6 @@ const NOT_IN_SPACES = {
   randomBytes,
   founding: undefined,
   inspector: (host) => new Inspector(host),
-  backup: ({ since, signal }) => {
-    const earlier = since === undefined ? null : decodeSince(since);
-    return (snapshot) => backupOf(snapshot, earlier, signal);
-  },
   destroy: notInSpaces,
   serve: notInSpaces,
   createToken: notInSpaces,

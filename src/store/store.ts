@@ -604,7 +604,7 @@ export class Store extends Handles<Write> {
   /** Returns a snapshot that includes all earlier writes. If the store has failed, it includes the durable ones. */
   async #snapshot(): Promise<Snapshot> {
     if (this.#closing !== undefined) throw closed();
-    if (this.#node.failure === undefined) await this.flush();
+    if (this.#node.failure === undefined) await Promise.all([this.flush(), this.#platform.flushSpaces?.()]);
     return this.#storage.snapshot();
   }
 

@@ -188,8 +188,7 @@ export const NODE_BACKUP_ROUTES: readonly Route[] = [
 function clusterBackup(call: Call): Answer {
   if (call.query.has('since') || 'since' in call.body)
     throw invalidRequest("A backup of the cluster is always full. Remove 'since' or 'cluster'.");
-  const spaces = spacesOf(call) as unknown as { backup(options: { signal: AbortSignal }): AsyncIterable<Uint8Array> };
-  return { bytes: held(spaces.backup({ signal: call.signal() })) };
+  return { bytes: held(spacesOf(call).backup({ signal: call.signal() })) };
 }
 
 function downloadBackup({ store, query, signal, context }: Call): Answer {

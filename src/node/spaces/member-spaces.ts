@@ -5,6 +5,7 @@
  * The machine is created when spaces are enabled here or a peer speaks of them, so a cluster without spaces pays nothing.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
+import { PATHS_END } from '../../../crdts/engine.ts';
 import { HearsayError, hasCode } from '../../../crdts/error.ts';
 import type { Grant, Proven } from '../../cluster/grants.ts';
 import { isCurrent } from '../../cluster/membership.ts';
@@ -19,15 +20,17 @@ import type {
   SpacesWait,
   TunnelKind,
 } from '../../http/api-spaces.ts';
+import type { Finding } from '../../inspect/verify.ts';
 import { COPIES_MAX, type CopyCount, SPACES_BYTE } from '../../protocol/spaces.ts';
 import type { LinkId, Now } from '../../protocol/terms.ts';
 import type { Channel, CopyParts, Done, RunningCopy, SpacesLimits } from '../../spaces/contract.ts';
 import type { Quorums } from '../../spaces/holder-list.ts';
 import { endOf, ROWS, SETTINGS } from '../../spaces/keys.ts';
 import type { NamesPage } from '../../spaces/operations.ts';
+import type { Loan, QuorumRows } from '../../spaces/quorum-reads.ts';
 import type { SlotReport } from '../../spaces/report.ts';
 import type { Spaces } from '../../spaces/spaces.ts';
-import type { Storage } from '../../storage/contract.ts';
+import type { Snapshot, Storage } from '../../storage/contract.ts';
 import type { Connection } from '../../transport/contract.ts';
 import { check, checkNames, isCount, isText } from '../checks.ts';
 import { Lanes } from '../lanes.ts';
@@ -51,12 +54,29 @@ export interface NodeCopy extends RunningCopy {
   attachLeaf(connection: Connection, proven: Proven | undefined): AttachedLeaf;
   /** Closes the links of leaves whose tokens are revoked. */
   revocationsChanged(): void;
-  /** Lets open documents write their buffered changes. */
-  flush(): void;
+  /** Lets open documents write their buffered changes, and waits until all writes are durable. Never rejects. */
+  flush(): Promise<void>;
+  /** Reads the whole space from a quorum. */
+  refresh(wait: SpacesWait): Promise<unknown>;
+  /** Fetches corrupt records from the other holders. Resolves with the reason if that is impossible. */
+  repair(signal: AbortSignal | undefined): Promise<string | undefined>;
   /** Commits pending writes and refuses new ones. Never rejects. */
   close(): Promise<void>;
   /** Returns a new handle, which calls `release` when it is closed. */
   open(release: () => void): ApiSpace;
+}
+
+/** What a backup needs from a running member. The reads reject with `QuorumNotReached`. */
+export interface ClusterSource {
+  readonly slotCount: number;
+  /** A snapshot with everything that the earlier calls have read. */
+  snapshot(): Promise<Snapshot>;
+  /** Reads the default space from a quorum. */
+  refresh(): Promise<unknown>;
+  unreachableSlots(): readonly number[];
+  rows(slot: number, after: string): Promise<QuorumRows>;
+  /** Reads a space from a quorum. Also rejects with `SpaceDeleted`. */
+  borrow(name: string): Promise<Loan>;
 }
 
 export interface MemberSpacesOptions {
@@ -67,6 +87,7 @@ export interface MemberSpacesOptions {
   readonly limits: Partial<SpacesLimits>;
   /** The copy must call `ended` when it has ended. */
   readonly load: (parts: CopyParts, driver: Driver, ended: () => void) => NodeCopy;
+  readonly backup: (source: ClusterSource, signal: AbortSignal | undefined) => AsyncGenerator<Uint8Array, void>;
   /** Called once spaces are enabled. */
   readonly enabled: () => void;
 }
@@ -480,6 +501,74 @@ export class MemberSpaces implements ApiSpaces {
     this.#tunnels.handlers.set(kind, accept);
   }
 
+  // ---------------------------------------------------------------- backups and repair
+
+  /** Resolves when everything that was written to a space is durable, so that a snapshot has it. */
+  async flush(): Promise<void> {
+    if (this.#driver === undefined || this.#node.failure !== undefined) return;
+    await Promise.all(Array.from(this.loaded, (copy) => copy.flush()));
+    await this.#driver.commit();
+  }
+
+  async *backup(options: SpacesWait = {}): AsyncGenerator<Uint8Array, void> {
+    checkOptions(options);
+    const { timeoutMs = SLOW_TIMEOUT_MS, signal } = options;
+    const driver = await this.#whenOn(options);
+    await this.flush();
+    const source: ClusterSource = {
+      slotCount: driver.machine.placement().slots,
+      snapshot: async () => {
+        await Promise.all([driver.commit(), this.#node.flush()]);
+        return driver.storage.snapshot();
+      },
+      refresh: () => this.#node.quorum.pull({ start: '', end: PATHS_END }, { copies: 'quorum', timeoutMs, signal }),
+      unreachableSlots: () => driver.machine.unreachableSlots(),
+      rows: (slot, after) =>
+        this.#ask(driver, (machine, at, done) => machine.readRows(slot, after, timeoutMs, at, done), signal),
+      borrow: (name) => this.#borrow(driver, name, timeoutMs, signal),
+    };
+    yield* this.#options.backup(source, signal);
+  }
+
+  async #borrow(driver: Driver, name: string, timeoutMs: number, signal: AbortSignal | undefined): Promise<Loan> {
+    // This wait takes no signal, because a loan that nobody receives would never be returned.
+    const loan = await this.#ask<Loan>(driver, (machine, at, done) => machine.borrow(name, timeoutMs, at, done));
+    const release = (): void =>
+      driver.run((machine, at) => {
+        machine.setNow(at);
+        loan.release();
+      });
+    try {
+      // The loan has the GC watermarks, but it may rest on channels that are older than the backup.
+      await this.#using(name, { timeoutMs, signal }, (copy) => copy.refresh({ timeoutMs, signal }));
+      return { release };
+    } catch (error) {
+      release();
+      throw error;
+    }
+  }
+
+  /** See `InspectorHost.repairSpaces`. */
+  async repair(findings: readonly Finding[], signal: AbortSignal | undefined): Promise<string | null> {
+    this.#checkOpen();
+    this.#start().run((machine, at) => machine.repair(findings, at));
+    let notRepaired: string | null = null;
+    for (const name of new Set(
+      findings.flatMap(({ space, storageKey }) => (storageKey === undefined ? space : []) ?? []),
+    )) {
+      const reason = await this.#using(name, { signal }, (copy) => copy.repair(signal)).catch((error: unknown) => {
+        if (error instanceof HearsayError && signal?.aborted !== true) return error.message;
+        throw error;
+      });
+      if (reason !== undefined) notRepaired ??= `in the space ${JSON.stringify(name)}: ${reason}`;
+    }
+    return notRepaired;
+  }
+
+  async #using<Result>(name: string, wait: SpacesWait, use: (copy: NodeCopy) => Promise<Result>): Promise<Result> {
+    return await this.#pin(name, wait, (copy, release) => use(copy).finally(release));
+  }
+
   // ---------------------------------------------------------------- leaving
 
   /**
@@ -502,7 +591,7 @@ export class MemberSpaces implements ApiSpaces {
     if (this.isLeaving) throw leavingError();
     const endMs = performance.now() + timeoutMs;
     driver.call((machine, at) => machine.drain(true, at));
-    for (const copy of this.loaded) copy.flush();
+    for (const copy of this.loaded) void copy.flush();
     this.isLeaving = true;
     try {
       if (!(await this.#until(() => driver.machine.isHandedOver, { timeoutMs, signal }))) {
