@@ -38,7 +38,9 @@ const sumAt = ({ replica }: TestCopy): number => Number(counterValue(replica.eng
 
 describe('identity', () => {
   test('loading and syncing write no event, even with a clock that needs a base', () => {
-    const { all, a, b, c } = setUp();
+    const all = new TestCopies();
+    const [a, b, c] = [all.add('a', { baseIntervals: 1_000 }), all.add('b'), all.add('c')];
+    all.list(AT_REST);
     for (let i = 0; i < 70; i++) {
       a.load(null);
       a.write(setRegister(X, i, 0));
