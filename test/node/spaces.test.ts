@@ -37,6 +37,28 @@ async function using<Result>(store: Store, name: string, use: (space: Space) => 
 }
 
 describe('on one member', () => {
+  test('a session or a watch cursor resumes only in its own space', async () => {
+    const store = await openSingle();
+    await using a = await store.space('a');
+    await using b = await store.space('b');
+    const places = [store, a, b];
+    for (const place of places) {
+      const session = await place.session();
+      await session.register('x').set(1);
+      const token = await session.token();
+      await using listing = place.watch('', { since: 'start' });
+      await listing.next();
+      const since = (await listing.next()).value?.clock;
+      for (const other of places.filter((each) => each !== place)) {
+        await expect(other.session({ token })).rejects.toMatchObject(code('InvalidSession'));
+        expect(codeThrown(() => other.watch('', { since }))).toBe('InvalidClock');
+      }
+      await place.session({ token });
+      await using resumed = place.watch('', { since });
+      expect((await resumed.next()).done).toBe(false);
+    }
+  });
+
   test('spaces are off until enabled, and bad arguments are refused', async () => {
     const store = await openStore();
     expect(store.spaces.copies).toBeNull();
