@@ -21,6 +21,7 @@ import type { Store, StoreEvents, StoreStatus, SyncedOptions } from '../store/st
 import type { WritingHost } from '../store/store-host.ts';
 import { type Observed, type Observer, showEmpty } from '../store/observer.ts';
 import type { Platform } from '../store/platform.ts';
+import { spaceTagOf } from '../quorum/space-tag.ts';
 import { Watches } from '../store/watches.ts';
 import { Election } from './election.ts';
 import { Following, NOTHING, until } from './following.ts';
@@ -384,7 +385,7 @@ export class TabCoordinator {
   }
 
   async #leave(before: Here | null): Promise<void> {
-    const { name } = this.#config;
+    const { name, space } = this.#config;
     const following = this.#following;
     before?.leading.end();
     this.#leader = '';
@@ -395,7 +396,12 @@ export class TabCoordinator {
       watches.batchClosed(paths);
       this.#pathsChanged(paths);
     });
-    const watches = new Watches({ atBatchClose: (callback) => callback(DURABLE) }, watchedIn(mirror), mirror);
+    const watches = new Watches(
+      { atBatchClose: (callback) => callback(DURABLE) },
+      watchedIn(mirror),
+      mirror,
+      spaceTagOf(space),
+    );
     // Use this status until the next leader reports one.
     if (before !== null) this.#status = before.store.status();
     this.#here = null;
