@@ -12,7 +12,7 @@ import type { Storage } from '../src/storage/contract.ts';
 import { openLmdb } from '../src/storage/lmdb/lmdb.ts';
 import { sha256 } from '../src/system/hash.ts';
 import { now } from '../src/node/node.ts';
-import { memberParts } from '../src/replica/member-parts.ts';
+import { roleInNode } from '../src/replica/roles.ts';
 import { Replica } from '../src/replica/replica.ts';
 import { meet } from './catchup.ts';
 import { Child, type Effort, type Figures, type Group, inChild, type Row, withDirectory } from './harness.ts';
@@ -85,7 +85,7 @@ export async function growOld(dir: string, actorCount: number): Promise<Figures>
   const replica = new Replica({
     store,
     hash: sha256,
-    memberParts,
+    makeRole: roleInNode,
     random: Math.random,
     randomBytes,
     now: now(),

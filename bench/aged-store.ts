@@ -19,7 +19,7 @@ import type { Value } from '../crdts/value.ts';
 import { pathOfNode } from '../src/cluster/node-record.ts';
 import { open, type Role } from '../src/index.ts';
 import { now } from '../src/node/node.ts';
-import { memberParts } from '../src/replica/member-parts.ts';
+import { roleInNode } from '../src/replica/roles.ts';
 import { Replica } from '../src/replica/replica.ts';
 import { openLmdb } from '../src/storage/lmdb/lmdb.ts';
 import { sha256 } from '../src/system/hash.ts';
@@ -30,7 +30,16 @@ const COUNTER = typed(keyPrefix(VISITS), 'counter');
 const noteOf = (run: number): Path => typed(keyPrefix(`u${run}/note`), 'register');
 
 const replicaOn = (store: OrderedStore, role: Role): Replica =>
-  new Replica({ store, hash: sha256, memberParts, random: Math.random, randomBytes, now: now(), name: role, role });
+  new Replica({
+    store,
+    hash: sha256,
+    makeRole: roleInNode,
+    random: Math.random,
+    randomBytes,
+    now: now(),
+    name: role,
+    role,
+  });
 
 /** `dir` must be new or empty. Throws if the finished store does not count `runs` visits. */
 export async function buildAgedStore(dir: string, runs: number): Promise<void> {

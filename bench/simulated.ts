@@ -14,7 +14,7 @@ import { MemoryStore } from '../crdts/memory.ts';
 import { PATH_BYTES_MAX } from '../crdts/path.ts';
 import { readRecords } from '../crdts/record.ts';
 import { decodeFrame } from '../src/protocol/codec.ts';
-import { memberParts } from '../src/replica/member-parts.ts';
+import { roleInNode } from '../src/replica/roles.ts';
 import { Replica } from '../src/replica/replica.ts';
 import { Random } from '../src/testing/random.ts';
 
@@ -75,7 +75,7 @@ class SimulatedMesh {
     const replica = new Replica({
       store: new MemoryStore(),
       hash: (bytes) => createHash('sha256').update(bytes).digest(),
-      memberParts,
+      makeRole: roleInNode,
       random: () => this.#random.next(),
       randomBytes: (count) => this.#random.bytes(count),
       now: this.#now(),

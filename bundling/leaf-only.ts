@@ -20,9 +20,9 @@ type ByFile = Readonly<Record<string, readonly string[]>>;
 /** Only a member gives a link the state of a connected leaf. */
 const NULL_EVERYWHERE = ['link.rights', 'link.parking', 'peer.link.parking', 'link.notToCome'];
 
-/** By file name, the expressions that are always null in a page. It has no member parts, listener or tracer. */
+/** By file name, the expressions that are always null in a page. It has no member's role, listener or tracer. */
 const NULL: ByFile = {
-  'components.ts': ['this.options.memberParts', 'this.roleHooks.wallClock'],
+  'components.ts': ['this.roleHooks.wallClock'],
   'dispatch.ts': ['parts.links.parking', 'peer.traces', 'sender.answers'],
   'events.ts': ['links.parking', 'roleHooks.wallClock'],
   'expiry.ts': ['turns', 'this.#parts.turns'],

@@ -5,6 +5,7 @@
 import { memoryStorage } from '../storage/memory.ts';
 import type { Config, OpenOptions } from '../node/options.ts';
 import { LEAF_SPACE_KEY } from '../sync/key-spaces.ts';
+import { roleInPage } from '../replica/leaf-role.ts';
 import { opened } from '../store/observer.ts';
 import { Store } from '../store/store.ts';
 import type { StoreHost } from '../store/store-host.ts';
@@ -107,7 +108,7 @@ function platformOf(config: Config, seal: typeof Seal | null): Omit<Platform, 's
     config,
     hash: sha256,
     randomBytes,
-    memberParts: null,
+    makeRole: roleInPage,
     founding: undefined,
     spans: null,
     destroy: async (...parts) => (await import('./seal.ts')).destroyStore(...parts),

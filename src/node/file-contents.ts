@@ -24,7 +24,6 @@ import {
   HASH_BYTES,
 } from '../protocol/files.ts';
 import { unreachable } from '../protocol/unreachable.ts';
-import type { Replica } from '../replica/replica.ts';
 import { FileAllowance } from './file-allowance.ts';
 import {
   chunkPath,
@@ -140,7 +139,7 @@ export class FileContents {
   /** Throws `WriteRefused`. */
   #judge(edit: Edit, asker: Asker): void {
     const read = (path: Path): readonly Entry[] => this.#engine.read(path).entries;
-    this.#node.change((replica) => (replica as Replica).rules?.check([edit], asker, read));
+    this.#node.change((replica) => replica.rules?.check([edit], asker, read));
   }
 
   /** An upload that waited offline does not replace a file that was stored after it. */

@@ -18,7 +18,7 @@ import type { Meter } from '../telemetry/meter.ts';
 import type { Storage } from '../storage/contract.ts';
 import { soon } from '../system/timers.ts';
 import type { Now } from '../protocol/terms.ts';
-import type { ReplicaCore } from '../replica/contract.ts';
+import type { ReplicaOutput } from '../replica/contract.ts';
 import { COMMITS_MAX, BATCH_CLOSE_EARLY_MS_MIN, SLOW_DISK_RATIO } from './limits.ts';
 
 export interface Follower {
@@ -107,7 +107,7 @@ DURABLE.succeed();
 
 export interface GroupCommitParts {
   readonly storage: Storage;
-  readonly replica: ReplicaCore;
+  readonly replica: ReplicaOutput;
   readonly meter: Meter;
   readonly now: () => Now;
   /** Runs an action and then its effects. Does nothing once the node has closed or failed. */
@@ -122,7 +122,7 @@ export interface GroupCommitParts {
 
 export class GroupCommit {
   readonly #parts: GroupCommitParts;
-  readonly #replica: ReplicaCore;
+  readonly #replica: ReplicaOutput;
   #open = new Commit();
   #hasWrites = false;
   /** Commits in flight, oldest first. */

@@ -14,7 +14,7 @@
  */
 import type { Effect, LinkId, Now, PeerState, PresenceWord } from '../protocol/terms.ts';
 import type { Dot } from '../../crdts/dot.ts';
-import type { Edit, Engine } from '../../crdts/engine.ts';
+import type { Edit } from '../../crdts/engine.ts';
 import { HearsayError, hasCode } from '../../crdts/error.ts';
 import type { ErrorCode } from '../../crdts/error-code.ts';
 import type { Path } from '../../crdts/path.ts';
@@ -40,7 +40,6 @@ import { UnsentWrites } from './unsent-writes.ts';
 import { type WaitOptions, Waiters } from './waiters.ts';
 import type { Expected } from '../replica/meeting.ts';
 import type { ReplicaCore, ReplicaMeasures, ReplicaStatus } from '../replica/contract.ts';
-import type { Removals } from '../replica/removals.ts';
 
 export interface NodeEvents {
   /**
@@ -63,11 +62,9 @@ export interface NodeEvents {
   readonly failed: (error: HearsayError, lostCount: number) => void;
 }
 
-type NodeReplica = ReplicaCore & { readonly engine: Engine; readonly removals: Removals; readonly hasMember: boolean };
-
 export interface NodeOptions {
   readonly storage: Storage;
-  readonly replica: NodeReplica;
+  readonly replica: ReplicaCore;
   readonly logger: Logger;
   readonly events: NodeEvents;
   /** Absent if tracing is off. */
@@ -103,7 +100,7 @@ export class Node {
   /** Called before each write. It refuses the write by throwing. */
   guard: (() => void) | undefined;
   readonly #storage: Storage;
-  readonly #replica: NodeReplica;
+  readonly #replica: ReplicaCore;
   readonly #logger: Logger;
   readonly #events: NodeEvents;
   #isLastTurn = false;

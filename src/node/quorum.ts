@@ -16,7 +16,7 @@ import { logFieldsOf } from '../telemetry/trace-context.ts';
 import type { Now, Outcome, PathRange, RequestId } from '../protocol/terms.ts';
 import { type Level, requiredCount } from '../quorum/levels.ts';
 import type { SessionToken } from '../quorum/session.ts';
-import type { ReplicaCore } from '../replica/contract.ts';
+import type { ReplicaQuorums, ReplicaReports } from '../replica/contract.ts';
 import { QUORUM_TIMEOUT_MS } from './limits.ts';
 import type { Logger } from './logger.ts';
 import type { Scope } from './scope.ts';
@@ -27,7 +27,7 @@ import type { Replicate, ReplicatedOptions, Replication } from './write.ts';
 type Ask = (deadlineMs: number, now: Now) => RequestId;
 
 export interface QuorumParts {
-  readonly replica: ReplicaCore;
+  readonly replica: ReplicaQuorums & ReplicaReports;
   readonly meter: Meter;
   readonly spans: Spans | null;
   readonly logger: Logger;
@@ -40,7 +40,7 @@ export interface QuorumParts {
 
 export class Quorum {
   readonly #parts: QuorumParts;
-  readonly #replica: ReplicaCore;
+  readonly #replica: ReplicaQuorums & ReplicaReports;
   readonly #requests: Waiters<RequestId, Outcome>;
 
   constructor(parts: QuorumParts) {

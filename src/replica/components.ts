@@ -37,7 +37,6 @@ import { Expiry } from './expiry.ts';
 import { Heartbeats } from './heartbeats.ts';
 import { Holding } from './holding.ts';
 import { ClusterState } from './joining.ts';
-import { leafRole } from './leaf-role.ts';
 import { Leaves } from './leaves.ts';
 import { LinkTimers } from './link-timers.ts';
 import { Links } from './links.ts';
@@ -189,7 +188,7 @@ export class Components extends Inputs {
     // One scrub serves all spaces of a member.
     this.#spaceRules && this.options.role === 'member' ? Number.POSITIVE_INFINITY : this.now.monoMs,
   );
-  readonly roleHooks: RoleHooks = (this.options.memberParts ?? leafRole)({
+  readonly roleHooks: RoleHooks = this.options.makeRole({
     core: this.core,
     contents: this.contents,
     links: this.links,

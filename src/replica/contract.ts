@@ -64,8 +64,8 @@ export interface ReplicaOptions extends IdentityOptions {
    * is read before the next call, so its buffer may be reused.
    */
   readonly hash: (bytes: Uint8Array) => Uint8Array;
-  /** The code that only members need. Null for a replica that is never a member. */
-  readonly memberParts: RoleMaker | null;
+  /** Creates the code for `role`: `roleInNode` (roles.ts), or `roleInPage` (leaf-role.ts) for a leaf. */
+  readonly makeRole: RoleMaker;
   /** Randomness for jitter: 0 <= x < 1. */
   readonly random: () => number;
   readonly now: Now;
@@ -331,6 +331,8 @@ export interface ReplicaRepair {
   repair(now: Now): void;
   /** Deletes the journal entries left by an earlier run. */
   clearJournal(): void;
+  /** Deletes a stored key that belongs to no record, such as a withheld write, in the current batch. */
+  deleteLocal(key: string): void;
 }
 
 /** What concerns the node rather than one space. Use it only on the replica of the default space. */

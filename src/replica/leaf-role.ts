@@ -11,7 +11,7 @@ import type { RoleHooks, RoleMaker, RoleMessage, RoleParts } from './role.ts';
 import type { WallClock } from './wall-clock.ts';
 
 /** The role of a replica in a web page. */
-export const leafRole: RoleMaker = (parts) => new LeafRole(parts);
+export const roleInPage: RoleMaker = (parts) => new LeafRole(parts);
 
 export class LeafRole implements RoleHooks {
   readonly rules = undefined;

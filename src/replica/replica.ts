@@ -338,4 +338,8 @@ export class Replica implements ReplicaCore {
   clearJournal(): void {
     this.#parts.journal.clear();
   }
+
+  deleteLocal(key: string): void {
+    this.engine.store.delete(key);
+  }
 }

@@ -1,7 +1,7 @@
 /**
  * What differs between a member and a leaf. A replica has one role object, and calls it at fixed points.
  *
- * The replica does not import the member's role; its creator passes it in (member-parts.ts). A web page, which is always a
+ * The replica imports neither role; its creator passes one in (roles.ts, leaf-role.ts). A web page, which is always a
  * leaf, therefore does not load that code.
  */
 import type { Dot } from '../../crdts/dot.ts';

@@ -22,7 +22,7 @@ export interface StoreSpaces {
   readonly standing: Standing;
 }
 
-export interface SpacesParts extends Pick<Platform, 'config' | 'storage' | 'memberParts' | 'spans'> {
+export interface SpacesParts extends Pick<Platform, 'config' | 'storage' | 'makeRole' | 'spans'> {
   readonly limits: Partial<SpacesLimits>;
   readonly peers: CopySetting['peers'];
 }

@@ -27,7 +27,7 @@ import { Peers } from '../node/peers.ts';
 import { SignIn } from '../node/sign-in.ts';
 import { asksForSpace } from '../node/space-leaves/server.ts';
 import { hex } from '../protocol/terms.ts';
-import { memberPartsWith } from '../replica/member-parts.ts';
+import { roleInNodeWith } from '../replica/roles.ts';
 import { withCoordination } from './coordinating.ts';
 import { destroyStore } from './destroying.ts';
 import { Inspector } from './inspector.ts';
@@ -65,7 +65,7 @@ export async function open(options: OpenOptions): Promise<Store> {
   let files: FileServer | null = null;
   let agreement: MemberAgreement | null = null;
   let spaces: StoreSpaces | null = null;
-  const memberParts = memberPartsWith(rules);
+  const makeRole = roleInNodeWith(rules);
   const [named, isBound] = await readSaved(config, storage);
   const vote = await loadVote(config.role === 'member' ? home : null);
   const platform: Platform = {
@@ -73,7 +73,7 @@ export async function open(options: OpenOptions): Promise<Store> {
     storage,
     hash: sha256,
     randomBytes,
-    memberParts,
+    makeRole,
     founding: key === null ? undefined : hex(derive(key.sealPsk, 'hearsay cluster 1', 16)),
     spans,
     signIn: (options.token ?? options.user) === undefined ? undefined : (...parts) => new SignIn(...parts),
@@ -85,7 +85,7 @@ export async function open(options: OpenOptions): Promise<Store> {
       spaces = startSpaces(host, node, {
         config: named,
         storage,
-        memberParts,
+        makeRole,
         spans,
         limits,
         peers: () => (peers as Peers).status(),

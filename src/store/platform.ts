@@ -13,7 +13,7 @@ import type { Token, TokenClaims } from '../auth/token.ts';
 import type { Network, NetworkOptions } from '../node/network.ts';
 import type { Node } from '../node/node.ts';
 import type { ReplicaOptions } from '../replica/contract.ts';
-import type { MemberParts } from '../replica/member-parts.ts';
+import type { RoleMaker } from '../replica/role.ts';
 import type { Config } from '../node/options.ts';
 import type { SignIn } from '../node/sign-in.ts';
 import type { SpaceStatus } from '../node/space-leaves/space-leaf.ts';
@@ -75,7 +75,7 @@ export interface Platform {
   readonly hash: (bytes: Uint8Array) => Uint8Array;
   readonly randomBytes: (count: number) => Uint8Array;
   /** See `ReplicaOptions`. */
-  readonly memberParts: MemberParts | null;
+  readonly makeRole: RoleMaker;
   /** Makes the store one copy of a named space. See `ReplicaOptions`. */
   readonly space?: ReplicaOptions['space'];
   /** The cluster id to use if this store founds a cluster. Undefined lets the store choose. */

@@ -34,7 +34,7 @@ import { now } from '../node/node.ts';
 import type { Fetch } from '../client/http.ts';
 import type { PeersStatus } from '../node/network.ts';
 import { savedIdentity } from '../cluster/identity.ts';
-import { memberParts } from '../replica/member-parts.ts';
+import { roleInNode } from '../replica/roles.ts';
 import type { RemovalNotes } from '../replica/removal-notes.ts';
 import { Replica } from '../replica/replica.ts';
 import type { ExportOptions, StoreStatus } from './store.ts';
@@ -269,7 +269,7 @@ function replicaOver(dir: string, snapshot: Snapshot): Replica {
   return new Replica({
     store: snapshot,
     hash: sha256,
-    memberParts,
+    makeRole: roleInNode,
     random: Math.random,
     randomBytes,
     now: now(),

@@ -31,7 +31,7 @@ import { Store } from './store.ts';
 import type { StoreHost } from './store-host.ts';
 
 /** What all copies of a member have in common. */
-export interface CopySetting extends Pick<Platform, 'memberParts' | 'spans'> {
+export interface CopySetting extends Pick<Platform, 'makeRole' | 'spans'> {
   /** The configuration of the default space. */
   readonly config: Config;
   readonly host: SpaceHost;
@@ -86,14 +86,14 @@ export class SpaceCopy implements NodeCopy, SharedCopy {
 
   #platformOf(setting: CopySetting, parts: CopyParts, driver: Driver, demand: (isSloppy?: boolean) => void): Platform {
     const { name, slot, actor } = parts;
-    const { memberParts, spans, guard, isConnected } = setting;
+    const { makeRole, spans, guard, isConnected } = setting;
     const logger = this.#loggerOf(setting.config.logger);
     const config = { ...setting.config, ...AS_SPACE, logger };
     return {
       ...NOT_IN_SPACES,
       config,
       storage: this.#storage,
-      memberParts,
+      makeRole,
       spans,
       space: spaceOptions({ name, slot, actor, host: setting.host, demand }),
       hosted: (host, node) => {

@@ -23,9 +23,9 @@ import type { WaitOptions } from '../node/waiters.ts';
 import type { Level } from '../quorum/levels.ts';
 import type { Scope } from '../node/scope.ts';
 import { Operations } from '../quorum/operations.ts';
+import type { ReplicaData } from '../replica/contract.ts';
 import type { RemovalNotes } from '../replica/removal-notes.ts';
 import { SLICE_RECORDS } from '../replica/removals.ts';
-import type { Replica } from '../replica/replica.ts';
 import { observed, type ObserverSlot } from './observer.ts';
 import { positions } from './positions.ts';
 
@@ -60,17 +60,13 @@ export class StoreHost implements Host<Write> {
   readonly #removed: RemovalNotes;
   readonly #demand: Demand;
   readonly #drafting: Drafting;
-  readonly #wallClock: Replica['wallClock'];
-  readonly #rules: Replica['rules'];
+  readonly #wallClock: ReplicaData['wallClock'];
+  readonly #rules: ReplicaData['rules'];
   /** The `Write` that the current batch will return. */
   #batch: Write | null = null;
 
   /** `demand` holds the default write options. */
-  constructor(
-    node: Node,
-    replica: Pick<Replica, 'engine' | 'identity' | 'removals' | 'wallClock' | 'rules'>,
-    demand: Demand,
-  ) {
+  constructor(node: Node, replica: ReplicaData, demand: Demand) {
     const { engine, identity, removals, wallClock } = (this.slot.observed = replica);
     this.#removed = removals.notes;
     this.#wallClock = wallClock;

@@ -28,7 +28,7 @@ import type { Inspector } from './inspector.ts';
 import type { Network, PeersStatus } from '../node/network.ts';
 import { Node, type NodeState, now } from '../node/node.ts';
 import type { Observable } from './observation.ts';
-import type { ReplicaStatus } from '../replica/contract.ts';
+import type { ReplicaCore, ReplicaStatus } from '../replica/contract.ts';
 import { Replica } from '../replica/replica.ts';
 import type { Level } from '../quorum/levels.ts';
 import type { Prefixes } from '../cluster/prefixes.ts';
@@ -239,13 +239,13 @@ export class Store extends Handles<Write> {
   }
 
   private constructor(platform: Platform) {
-    const { config, storage, hash, randomBytes, memberParts, founding, spans } = platform;
+    const { config, storage, hash, randomBytes, makeRole, founding, spans } = platform;
     const { name, role, interests, cluster, pace, detector, journal, logger } = config;
     const signIn = platform.signIn?.(config, storage);
-    const replica = new Replica({
+    const replica: ReplicaCore = new Replica({
       store: storage,
       hash,
-      memberParts,
+      makeRole,
       random: Math.random,
       randomBytes,
       now: now(),
@@ -284,7 +284,7 @@ export class Store extends Handles<Write> {
     host.slot.store = this;
     host.slot.signIn = this.#signIn = signIn;
     host.slot.forget = async (key) => {
-      node.change(() => replica.engine.store.delete(key));
+      node.change((core) => core.deleteLocal(key));
       await node.flush();
     };
     platform.hosted?.(host, node);

@@ -18,8 +18,6 @@ import { PeerClock } from './peer-clock.ts';
 import { type Backlog, type Said, SendQueue } from './send-queue.ts';
 import { encodeClock } from './wire-clock.ts';
 
-export { decodeClock, encodeClock } from './wire-clock.ts';
-
 /**
  * Each byte received extends the time for comparing clocks by this much: 8 kbit/s is enough for a clock of any size.
  */

@@ -10,7 +10,8 @@ import type { Effect, Now, Pace, Role } from '../protocol/terms.ts';
 import { documentsAt } from '../../crdts/chunk-path.ts';
 import type { DetectorOptions } from '../cluster/detector.ts';
 import type { ReplicaCore, ReplicaOptions, ReplicaStatus } from '../replica/contract.ts';
-import { memberParts } from '../replica/member-parts.ts';
+import { roleInPage } from '../replica/leaf-role.ts';
+import { roleInNode } from '../replica/roles.ts';
 import { type Backup, SimulatedDisk } from './disk.ts';
 import { failure, SimulationFailure } from './failure.ts';
 import type { Oracle, ProcessRun } from './oracle.ts';
@@ -127,7 +128,7 @@ export class Processes {
         store: node.disk,
         hash: cheapHash,
         // Leaves run without the member-only parts, as in a web page.
-        memberParts: node.role === 'leaf' ? null : memberParts,
+        makeRole: node.role === 'leaf' ? roleInPage : roleInNode,
         random: () => randomness.next(),
         randomBytes: (count) => names.bytes(count),
         now,

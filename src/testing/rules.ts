@@ -13,7 +13,7 @@ import { registerConflicts, removeRecord, setRegister } from '../../crdts/types/
 import { isOn, turnOff, turnOn } from '../../crdts/types/toggle.ts';
 import type { Value } from '../../crdts/value.ts';
 import { NOTICES, noticesOf } from '../cluster/notices.ts';
-import { memberPartsWith } from '../replica/member-parts.ts';
+import { roleInNodeWith } from '../replica/roles.ts';
 import { Replica } from '../replica/replica.ts';
 import type { Rule } from '../replica/rules/rule.ts';
 import { Cluster } from './cluster.ts';
@@ -163,7 +163,7 @@ export class RuledCluster {
       seed,
       create: (options) => {
         const rule = rules[options.name.charCodeAt(0) - 65];
-        return new Replica(rule ? { ...options, memberParts: memberPartsWith([rule]) } : options);
+        return new Replica(rule ? { ...options, makeRole: roleInNodeWith([rule]) } : options);
       },
       pace: {},
       sealMs: random.pick([0, 2]),

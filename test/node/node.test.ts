@@ -13,7 +13,7 @@ import type { OpenOptions, Store } from '../../src/index.ts';
 import { checkOptions } from '../../src/node/config.ts';
 import type { Node } from '../../src/node/node.ts';
 import { Peers } from '../../src/node/peers.ts';
-import { memberParts } from '../../src/replica/member-parts.ts';
+import { roleInNode } from '../../src/replica/roles.ts';
 import { Inspector } from '../../src/store/inspector.ts';
 import { Store as StoreOfNode } from '../../src/store/store.ts';
 import { silent } from '../../src/node/logger.ts';
@@ -64,7 +64,7 @@ test('a node tells where it can be reached however far its disk is behind', asyn
       storage,
       hash: sha256,
       randomBytes,
-      memberParts,
+      makeRole: roleInNode,
       founding: undefined,
     },
     ...{

@@ -6,7 +6,7 @@ import { registerValue, removeRecord, setRegister } from '../../crdts/types/regi
 import type { Grant } from '../../src/cluster/grants.ts';
 import type { HolderState } from '../../src/protocol/spaces.ts';
 import type { Level, Outcome } from '../../src/protocol/terms.ts';
-import { memberPartsWith } from '../../src/replica/member-parts.ts';
+import { roleInNodeWith } from '../../src/replica/roles.ts';
 import type { ProposedWrite } from '../../src/replica/rules/rule.ts';
 import { idOf, TestCopies, type TestCopy } from '../support/space-copies.ts';
 
@@ -316,7 +316,7 @@ describe('a leaf', () => {
   test('is judged by rules that see the name of the space, and closed when its token is revoked', () => {
     const all = new TestCopies();
     const rule = ({ space, newValue }: ProposedWrite): boolean => space === 'team' && newValue === 1;
-    const [a, leaf] = [all.add('a', { memberParts: memberPartsWith([rule]) }), all.add('1', { role: 'leaf' })];
+    const [a, leaf] = [all.add('a', { makeRole: roleInNodeWith([rule]) }), all.add('1', { role: 'leaf' })];
     all.list({ a: 'ready' });
     all.connect(leaf, a, { grant: GRANT });
     for (const value of [1, 2]) {

@@ -11,7 +11,7 @@ import { decodeFrame } from '../../src/protocol/codec.ts';
 import type { CopyCount, HolderState } from '../../src/protocol/spaces.ts';
 import type { Now, Outcome, RequestId, Role } from '../../src/protocol/terms.ts';
 import type { ReplicaOptions } from '../../src/replica/contract.ts';
-import { memberParts } from '../../src/replica/member-parts.ts';
+import { roleInNode } from '../../src/replica/roles.ts';
 import { Replica } from '../../src/replica/replica.ts';
 import type { CopySummary } from '../../src/spaces/contract.ts';
 import { Quorums } from '../../src/spaces/holder-list.ts';
@@ -73,7 +73,7 @@ export class TestCopy {
       name: this.id.slice(0, 1),
       role: this.role,
       hash,
-      memberParts,
+      makeRole: roleInNode,
       random: () => 0.5,
       randomBytes: (count) => all.randomBytes(count),
       now: all.now,

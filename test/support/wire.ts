@@ -11,7 +11,7 @@ import { decodeMessage } from '../../src/protocol/codec.ts';
 import type { Message } from '../../src/protocol/messages.ts';
 import type { Grant, Proven } from '../../src/cluster/grants.ts';
 import type { ReplicaOptions } from '../../src/replica/contract.ts';
-import { memberParts } from '../../src/replica/member-parts.ts';
+import { roleInNode } from '../../src/replica/roles.ts';
 import { Replica } from '../../src/replica/replica.ts';
 import { Random } from '../../src/testing/random.ts';
 import { nextSeed } from './seeds.ts';
@@ -46,7 +46,7 @@ export class WireNode {
     this.store = options.store ?? new MemoryStore();
     const replica = new Replica({
       hash: (bytes) => createHash('sha256').update(bytes).digest(),
-      memberParts,
+      makeRole: roleInNode,
       random: () => 0.5,
       randomBytes: (count) => Uint8Array.from({ length: count }, () => world.random.int(256)),
       now: world.now(),

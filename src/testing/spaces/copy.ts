@@ -4,7 +4,8 @@ import { keyRange } from '../../../crdts/path.ts';
 import type { Proven } from '../../cluster/grants.ts';
 import type { Effect, LinkId, Now, Outcome, RequestId, Role } from '../../protocol/terms.ts';
 import type { Level } from '../../quorum/levels.ts';
-import { memberParts } from '../../replica/member-parts.ts';
+import { roleInPage } from '../../replica/leaf-role.ts';
+import { roleInNode } from '../../replica/roles.ts';
 import { Replica } from '../../replica/replica.ts';
 import type { Channel, CopyParts, RunningCopy } from '../../spaces/contract.ts';
 import { type SpaceHost, SpaceReplica, spaceOptions } from '../../spaces/space-replica.ts';
@@ -53,7 +54,7 @@ export class SimulatedCopy implements RunningCopy {
     this.replica = new Replica({
       store: parts.store,
       hash: cheapHash,
-      memberParts: role === 'leaf' ? null : memberParts,
+      makeRole: role === 'leaf' ? roleInPage : roleInNode,
       random: () => machine.random.next(),
       randomBytes: (count) => machine.random.bytes(count),
       now: machine.now(),
@@ -61,7 +62,13 @@ export class SimulatedCopy implements RunningCopy {
       role,
       cluster: CLUSTER,
       pace: PACE,
-      space: spaceOptions({ name: parts.name, slot: parts.slot, actor: parts.actor, host, demand: (isSloppy) => parts.demand(isSloppy) }),
+      space: spaceOptions({
+        name: parts.name,
+        slot: parts.slot,
+        actor: parts.actor,
+        host,
+        demand: (isSloppy) => parts.demand(isSloppy),
+      }),
     });
     this.#space = new SpaceReplica(this.replica);
     this.#drive(() => {});

@@ -12,15 +12,13 @@ import type { RoleMaker, RoleParts } from './role.ts';
 import type { Rule } from './rules/rule.ts';
 import { WallClock } from './wall-clock.ts';
 
-export type MemberParts = RoleMaker;
-
 /** Creates the role that `ReplicaOptions.role` names. A member applies these write rules. */
-export const memberPartsWith =
+export const roleInNodeWith =
   (rules: readonly Rule[]): RoleMaker =>
   (parts) =>
     parts.core.role === 'member' ? new MemberRole(parts, rules) : new MonitoringLeafRole(parts);
 
-export const memberParts: RoleMaker = memberPartsWith([]);
+export const roleInNode: RoleMaker = roleInNodeWith([]);
 
 /** A leaf that also monitors the members and its wall clock, and answers reads. A web page does without that code. */
 class MonitoringLeafRole extends LeafRole {
