@@ -145,8 +145,7 @@ export class SpaceLeafServer {
         if (refusal !== undefined) throw refusal;
         const { isHere, nodes } = this.#spaces.route(visitor.space);
         if (isHere && this.#spaces.quorumsOf(visitor.space) !== null) return await this.#attach(connection, visitor);
-        const holder =
-          isHere || linked === null ? undefined : (nodes.find((node) => !linked.includes(node)) ?? nodes[0]);
+        const holder = isHere || linked === null ? undefined : this.#choose(nodes, linked);
         if (holder !== undefined && this.#relay(connection, visitor, holder)) return;
         if (tries >= SETTLING.triesMax)
           return connection.close('HoldersDiffer', 'No holder of the space is reachable.');
@@ -157,6 +156,14 @@ export class SpaceLeafServer {
       this.#config.logger.error({ cause: error }, 'cannot serve a leaf of a space');
       connection.close('Refused', 'The member cannot serve the space. See its log.');
     }
+  }
+
+  /** Prefers a holder that responds, then one to which the leaf has no link. A random choice spreads the load. */
+  #choose(nodes: readonly string[], linked: readonly string[]): string | undefined {
+    const rankOf = (node: string): number => 2 * Number(this.#spaces.isSuspected(node)) + Number(linked.includes(node));
+    const least = Math.min(...nodes.map(rankOf));
+    const best = nodes.filter((node) => rankOf(node) === least);
+    return best[Math.floor(Math.random() * best.length)];
   }
 
   #relay(connection: Connection, visitor: Visitor, holder: string): boolean {
