@@ -65,6 +65,8 @@ export class Presence {
     const path: Path = toByteString(word.path);
     const author = toByteString(word.author) + path;
     const silentMs = SILENT_BEATS * 1_000 * this.#core.detector.heartbeatS;
+    // An idle space has no channels to its other holders. They get the author's next repeat.
+    if (this.#core.role === 'member') this.#core.space?.demand();
     for (const link of this.#linksAt(path)) {
       if (!link.isReady || !link.wants(path)) continue;
       // Users see each other, so a dead link must be noticed quickly.

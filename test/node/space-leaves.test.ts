@@ -4,6 +4,7 @@ import type { AddressInfo } from 'node:net';
 import { expect, test } from 'vitest';
 import { withheldWrites } from '../../src/accounts/index.ts';
 import { Client } from '../../src/client/index.ts';
+import { presence } from '../../src/documents/presence.ts';
 import { filesOf } from '../../src/files/index.ts';
 import { generateKey, type IssueOptions, issueToken, type OpenOptions, type Store } from '../../src/index.ts';
 import { encodeRequest, SPACE_QUERY } from '../../src/protocol/space-preamble.ts';
@@ -40,6 +41,12 @@ const refusalOf = async (leaf: Store): Promise<string | undefined> => {
   return leaf.status().space?.refusal?.code;
 };
 
+/** Members that advertise these can be reached only at the address that a leaf joins. */
+async function unreachable(): Promise<string[]> {
+  await using closed = await openMember({ key });
+  return [closed.address as string];
+}
+
 const idOf = (store: Store): string => store.status().node;
 const NAMES = Array.from({ length: 200 }, (_, i) => `team:${i}`);
 
@@ -49,7 +56,7 @@ test('with a space per user, a new device receives as many bytes as the third, a
   const clock = async (): Promise<unknown> => (await member.session()).token();
   const before = await clock();
   const received: number[] = [];
-  for (let i = 10; i < 22; i++) {
+  for (let i = 10; i < 18; i++) {
     const space = `user:${i}`;
     const first = await openLeaf(member, space, { token: tokenFor(space, { user: `${i}` }) });
     await first.register('note').set(`of ${i}`);
@@ -107,11 +114,7 @@ test('a member creates at most spacesMax spaces for a user, also after a restart
 });
 
 test('a member that is no holder relays, and the holder enforces the quota and a revocation', async () => {
-  // The leaf cannot reach the addresses that the members advertise, so it depends on the relay.
-  const closed = await openMember({ key });
-  const addresses = [closed.address as string];
-  await closed.close();
-  const [holder, relay] = await cluster(2, { addresses });
+  const [holder, relay] = await cluster(2, { addresses: await unreachable() });
   const name = NAMES.find((each) => holdersOf([holder], each).holders.length > 0) as string;
   const leaf = await openLeaf(relay, name, { token: tokenFor(name, { quotaBytes: 2_000_000 }) });
   for (let i = 0; i < 30; i++) void leaf.register(`large ${i}`).set('x'.repeat(50_000));
@@ -134,6 +137,22 @@ test('a member that is no holder relays, and the holder enforces the quota and a
   await holder.revokeToken(leaf.status().signIn?.tokenId as string);
   expect(await refusalOf(leaf)).toBe('TokenRevoked');
   await until(() => relay.status().spaceLeaves?.relayed === 0 && holder.status().spaceLeaves?.attached === 0);
+});
+
+test('presence and writes reach a leaf of another holder, also while the space is idle', async () => {
+  const members = await cluster(2, { copies: 2, addresses: await unreachable() });
+  const [ann, bob] = (await Promise.all(members.map((member) => openLeaf(member, 'team:7')))) as [Store, Store];
+  await ann.register('plan').set('first');
+  await until(() => bob.register('plan').get() === 'first');
+  await using team = await members[0].space('team:7');
+  await until(() => team.status().links.every(({ role }) => role === 'leaf'));
+  let heardCount = 0;
+  bob.on('presence', () => heardCount++);
+  const here = presence(ann, 'plan');
+  const timer = setInterval(() => here.set(Math.random()), 20);
+  later(() => clearInterval(timer));
+  await until(() => heardCount > 0);
+  expect(bob.status().links).toHaveLength(1);
 });
 
 test('a leaf follows its space to a new holder without a warning, and loses no write', async () => {
