@@ -8,7 +8,7 @@
  * pieces.ts reads the default space. The other spaces follow it (spaces-backup.ts).
  */
 import { HearsayError } from '../../crdts/error.ts';
-import { LEAF_SPACE_KEY } from '../sync/key-spaces.ts';
+import { LEAF_SPACE_KEY } from '../cluster/identity.ts';
 import { hasSpaces } from '../spaces/keys.ts';
 import type { Snapshot } from '../storage/contract.ts';
 import { sha256 } from '../system/hash.ts';

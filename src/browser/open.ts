@@ -4,7 +4,7 @@
  */
 import { memoryStorage } from '../storage/memory.ts';
 import type { Config, OpenOptions } from '../node/options.ts';
-import { LEAF_SPACE_KEY } from '../sync/key-spaces.ts';
+import { LEAF_SPACE_KEY } from '../cluster/identity.ts';
 import { roleInPage } from '../replica/leaf-role.ts';
 import { opened } from '../store/observer.ts';
 import { Store } from '../store/store.ts';

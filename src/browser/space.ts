@@ -1,4 +1,4 @@
-/** What only a page that is opened with `space` needs. It is one file in the build. */
+/** What only a page that is opened with `space` needs. `open` loads it on demand. */
 import { checkSpaceName } from '../cluster/space-name.ts';
 
 export { inSpace, keepOutOfDefault } from '../store/in-space.ts';

@@ -17,7 +17,7 @@
  */
 import { decodeUtf8, encodeUtf8, fromByteString, toByteString } from '../../crdts/bytes.ts';
 import type { Key, OrderedStore } from '../../crdts/store.ts';
-import { LEAF_SPACE_KEY } from '../sync/key-spaces.ts';
+import { LEAF_SPACE_KEY } from '../cluster/identity.ts';
 
 export const COPIES = 'S';
 export const ROWS = 'D';

@@ -6,13 +6,12 @@
  */
 import { decodeUtf8, encodeUtf8 } from '../../crdts/bytes.ts';
 import { HearsayError } from '../../crdts/error.ts';
-import { IDENTITY_KEY } from '../cluster/identity.ts';
+import { IDENTITY_KEY, LEAF_SPACE_KEY } from '../cluster/identity.ts';
 import { checkSpaceName } from '../cluster/space-name.ts';
 import { grantIn } from '../cluster/space-grants.ts';
 import type { Grant } from '../cluster/grants.ts';
 import { SpaceLeaf } from '../node/space-leaves/space-leaf.ts';
 import type { Storage } from '../storage/contract.ts';
-import { LEAF_SPACE_KEY } from '../sync/key-spaces.ts';
 import type { ObserverSlot } from './observer.ts';
 import type { Platform } from './platform.ts';
 

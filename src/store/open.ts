@@ -2,12 +2,11 @@
 import { randomBytes } from 'node:crypto';
 import { resolve } from 'node:path';
 import { HearsayError } from '../../crdts/error.ts';
-import { savedName } from '../cluster/identity.ts';
+import { LEAF_SPACE_KEY, savedName } from '../cluster/identity.ts';
 import { isRevoked } from '../cluster/revocations.ts';
 import { setRunningNode } from '../http/running-node.ts';
 import { backupOf } from '../backup/backup.ts';
 import { decodeSince } from '../backup/format.ts';
-import { LEAF_SPACE_KEY } from '../sync/key-spaces.ts';
 import { sha256 } from '../system/hash.ts';
 import { prometheusExporter } from '../telemetry/prometheus.ts';
 import { openSpans } from '../telemetry/spans.ts';

@@ -37,6 +37,3 @@ export const SPACES_KINDS: readonly string[] = ['D', 'P', 'S'];
 
 /** In a member's copy of a space: the name of that space. */
 export const COPY_NAME_KEY = 'mname';
-
-/** In the store of a leaf that holds a named space: its name. The letter raises the format, so older builds refuse the store. */
-export const LEAF_SPACE_KEY = 'Pb';
