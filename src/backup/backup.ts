@@ -7,8 +7,8 @@
  *
  * pieces.ts reads the default space. The other spaces follow it (spaces-backup.ts).
  */
-import { HearsayError } from '../../crdts/error.ts';
 import { LEAF_SPACE_KEY } from '../cluster/identity.ts';
+import { decodeUtf8 } from '../../crdts/bytes.ts';
 import { hasSpaces } from '../spaces/keys.ts';
 import type { Snapshot } from '../storage/contract.ts';
 import { sha256 } from '../system/hash.ts';
@@ -40,15 +40,12 @@ export async function* backupOf(
   signal: AbortSignal | undefined,
   space?: string,
 ): AsyncGenerator<Uint8Array> {
-  // A restored copy would not know its space, and would sync its data into the default one.
-  if (snapshot.get(LEAF_SPACE_KEY) !== undefined)
-    throw new HearsayError(
-      'InvalidOption',
-      'A leaf of a space has no backup. Export it, or back up the space on a member.',
-    );
   const out = new Streaming(signal);
-  if (space === undefined && !hasSpaces(snapshot)) return yield* out.write(piecesOf(snapshot, since, sha256));
-  const { piecesOfMember, piecesOfSpace } = await import('./spaces-backup.ts');
+  const bound = snapshot.get(LEAF_SPACE_KEY);
+  if (bound === undefined && space === undefined && !hasSpaces(snapshot))
+    return yield* out.write(piecesOf(snapshot, since, sha256));
+  const { piecesOfLeaf, piecesOfMember, piecesOfSpace } = await import('./spaces-backup.ts');
+  if (bound !== undefined) return yield* out.write(piecesOfLeaf(snapshot, decodeUtf8(bound), since, sha256));
   yield* out.write(
     space === undefined ? piecesOfMember(snapshot, since, sha256) : piecesOfSpace(snapshot, space, since, sha256),
   );

@@ -42,8 +42,8 @@ export async function* clusterBackupOf(
   const [unreachable] = source.unreachableSlots();
   if (unreachable !== undefined) await source.rows(unreachable, '');
   await source.refresh();
-  yield* fromSnapshot(({ store, copies }) =>
-    piecesOf(store, null, sha256, { scope: 'cluster', copies, missingSlots: [], sums: '' }),
+  yield* fromSnapshot(({ store, copies, slotCount: slots }) =>
+    piecesOf(store, null, sha256, { scope: 'cluster', copies, slots, missingSlots: [], sums: '' }),
   );
   for await (const rows of rowsOfCluster(source, signal)) {
     const others: string[] = [];

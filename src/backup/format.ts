@@ -27,6 +27,7 @@ import { HearsayError } from '../../crdts/error.ts';
 import { PATH_BYTES_MAX } from '../../crdts/path.ts';
 import { readRecords, type SentRecord, writeRecords } from '../../crdts/record.ts';
 import type { Key } from '../../crdts/store.ts';
+import { SLOTS } from '../protocol/spaces.ts';
 import { isSpaceName } from '../cluster/space-name.ts';
 
 const BACKUP_VERSION = 2;
@@ -49,8 +50,10 @@ export interface BackupSpaces {
   readonly scope: 'node' | 'cluster' | 'space';
   /** The space, if the scope is `space`. */
   readonly name?: string | undefined;
-  /** The cluster's setting. Null if the store was restored and has not learned it yet. */
+  /** The cluster's setting. Null for a leaf, or if the store was restored and has not learned it yet. */
   readonly copies: number | 'all' | null;
+  /** The number of slots: 1,024. */
+  readonly slots: number;
   /** The slots that the member did not hold. Their spaces are absent or incomplete. Empty unless the scope is `node`. */
   readonly missingSlots: readonly number[];
 }
@@ -304,8 +307,11 @@ const isHeader = ({
 const isClocks = ({ bases, removals }: BackupClocks): boolean =>
   (bases === undefined || typeof bases === 'string') && (removals === undefined || isTexts(removals));
 
-const isSpaces = ({ scope, name, missingSlots, sums }: HeaderSpaces): boolean =>
+const isSpaces = ({ scope, name, slots, missingSlots, sums }: HeaderSpaces): boolean =>
   (scope === 'space' ? isSpaceName(name) : scope === 'node' || scope === 'cluster') &&
+  Number.isInteger(slots) &&
+  slots >= 1 &&
+  slots <= SLOTS &&
   Array.isArray(missingSlots) &&
   typeof sums === 'string';
 

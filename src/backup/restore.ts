@@ -36,7 +36,7 @@ import {
 } from './format.ts';
 import { finishLmdb, openLmdb } from '../storage/lmdb/lmdb.ts';
 import { sha256 } from '../system/hash.ts';
-import { saveIdentity } from '../cluster/identity.ts';
+import { LEAF_SPACE_KEY, saveIdentity } from '../cluster/identity.ts';
 import { Refill } from './refill.ts';
 import type { SpacesBuilding } from './spaces-restore.ts';
 
@@ -81,8 +81,10 @@ export interface Restored {
   readonly fingerprint: string;
   /** Set if the store has a view of the agreement table. It has no vote. */
   readonly hasAgreementView?: true;
+  /** Set for a leaf that holds a named space. Open it with that option. */
+  readonly space?: string;
   /**
-   * Set if the backup has spaces. They can be used once the node has joined a cluster with spaces, or once spaces are
+   * Set for a member whose backup has spaces. They can be used once the node has joined a cluster with spaces, or once spaces are
    * enabled again.
    */
   readonly spaces?: RestoredSpaces;
@@ -273,11 +275,11 @@ async function build(
       let isInSpaces = false;
       const counted = counting(chunksOf(file), (count) => (bytes += count));
       for await (const piece of readBackup(counted, file)) {
-        (isInSpaces && spaces !== undefined ? spaces : building).take(file, piece);
+        if (piece.type !== 'last') (isInSpaces && spaces !== undefined ? spaces : building).take(file, piece);
         if (piece.type === 'header') {
-          if (keepId && piece.header.spaces?.scope === 'space')
+          if (keepId && building.spaces?.scope === 'space')
             throw invalid('keepId', `${file} holds only one space, so it cannot replace a node. Omit keepId.`);
-          if (piece.header.spaces !== undefined)
+          if (building.spaces !== undefined)
             spaces ??= new (await import('./spaces-restore.ts')).SpacesBuilding(storage, sha256, part);
           for (const _ of spaces?.begin(piece.header) ?? []) if (isDue()) await commit();
         }
@@ -327,9 +329,9 @@ export class Building {
     return this.#header?.node ?? '';
   }
 
-  /** According to the last file read. */
+  /** A member's spaces, according to the last file read. */
   get spaces(): HeaderSpaces | undefined {
-    return this.#header?.spaces;
+    return this.#header?.role === 'member' ? this.#header.spaces : undefined;
   }
 
   /**
@@ -369,7 +371,10 @@ export class Building {
     unpackView(header.agreement ?? '', this.#store);
     const of = { node: header.node, name };
     const { dots, fingerprint } = this.#refill;
-    const restored = { node, cluster, role, of, createdMs, dots, fingerprint };
+    // Without its name, a leaf would sync the space's data into the default space.
+    const space = role === 'leaf' ? header.spaces?.name : undefined;
+    if (space !== undefined) this.#store.put(LEAF_SPACE_KEY, Buffer.from(space));
+    const restored = { node, cluster, role, of, createdMs, dots, fingerprint, ...(space !== undefined && { space }) };
     return header.agreement === undefined ? restored : { ...restored, hasAgreementView: true };
   }
 }

@@ -9,6 +9,7 @@ import { MemoryStore } from '../../crdts/memory.ts';
 import type { OrderedStore } from '../../crdts/store.ts';
 import { savedIdentity, saveIdentity } from '../cluster/identity.ts';
 import { spaceDeleted } from '../cluster/space-name.ts';
+import { SLOTS } from '../protocol/spaces.ts';
 import type { Row } from '../spaces/rows.ts';
 import { type Hash, StoredSpaces } from '../spaces/stored.ts';
 import { clocksOf, contentsOf, piecesOf } from './pieces.ts';
@@ -26,7 +27,8 @@ export function* piecesOfMember(store: OrderedStore, since: BackupSince | null, 
   const earlier = since === null ? null : sumsOf(since, hash);
   const sums = yield* sumsOfAll(spaces);
   const missingSlots = spaces.missingSlots(savedIdentity(store)?.node ?? '');
-  yield* piecesOf(store, since, hash, { scope: 'node', copies: spaces.copies, missingSlots, sums: sums.encode() });
+  const { copies, slotCount: slots } = spaces;
+  yield* piecesOf(store, since, hash, { scope: 'node', copies, slots, missingSlots, sums: sums.encode() });
   let count = 0;
   for (const row of spaces.rows.all()) {
     if (earlier === null || sums.differsAt(row.name, earlier)) yield* piecesOfRow(spaces, row);
@@ -45,9 +47,15 @@ export function* piecesOfSpace(store: OrderedStore, name: string, since: BackupS
   const isChanged = since === null || sums.differsAt(name, sumsOf(since, hash));
   const [empty, identity] = [new MemoryStore(), savedIdentity(store)];
   if (identity !== null) saveIdentity(empty, identity, false);
-  const { copies } = spaces;
-  yield* piecesOf(empty, since, hash, { scope: 'space', name, copies, missingSlots: [], sums: sums.encode() });
+  const { copies, slotCount: slots } = spaces;
+  yield* piecesOf(empty, since, hash, { scope: 'space', name, copies, slots, missingSlots: [], sums: sums.encode() });
   if (row !== undefined && isChanged) yield* piecesOfRow(spaces, row);
+  yield { type: 'last' };
+}
+
+/** A leaf stores its one space where other stores have the default space. The header names it. */
+export function* piecesOfLeaf(store: OrderedStore, name: string, since: BackupSince | null, hash: Hash): Pieces {
+  yield* piecesOf(store, since, hash, { scope: 'space', name, copies: null, slots: SLOTS, missingSlots: [], sums: '' });
   yield { type: 'last' };
 }
 

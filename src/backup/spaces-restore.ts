@@ -42,6 +42,7 @@ export class SpacesBuilding {
   *begin({ spaces }: BackupHeader): Generator<void> {
     const [before, sums] = [this.#sums, new SpaceSums(this.#spaces.hash, spaces?.sums)];
     this.#sums = sums;
+    if (spaces !== undefined) this.#spaces.slotCount = spaces.slots;
     for (const row of this.#spaces.rows.all()) {
       if (sums.differsAt(row.name, before)) {
         this.#directory.erase(row);

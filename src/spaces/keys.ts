@@ -12,6 +12,7 @@
  *     Pn              the next copy number
  *     Pl slot         the slot's holder list
  *     Pc              the number of copies, and the participants
+ *     Pt              the number of slots, if a test has lowered it
  *     Pu user 0 name  this member has created the space for the user
  *     Pb              the name of a leaf's space; a leaf has none of the other keys
  */
@@ -28,6 +29,7 @@ export const ERASING = 'Pe';
 export const NEXT_COPY = 'Pn';
 export const LISTS = 'Pl';
 export const SETTINGS = 'Pc';
+export const SLOT_COUNT = 'Pt';
 export const CREATED = 'Pu';
 
 /** The width of a copy number or a time. */

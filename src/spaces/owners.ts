@@ -12,6 +12,7 @@ import {
   type Participant,
   readSettings,
   type Settings,
+  SLOTS,
   writeSettings,
 } from '../protocol/spaces.ts';
 import { readChecked } from './checked.ts';
@@ -19,7 +20,7 @@ import type { Context } from './context.ts';
 import type { KnownMember } from './contract.ts';
 import { written } from './directory.ts';
 import { nextVersion } from './holder-list.ts';
-import { SETTINGS } from './keys.ts';
+import { SETTINGS, SLOT_COUNT } from './keys.ts';
 
 export interface OwnersParts {
   readonly context: Context;
@@ -114,6 +115,12 @@ export class Owners {
       if (this.#participants.size < ENTRIES_MAX - 1 || this.#participants.has(each.node))
         this.#participants.set(each.node, each);
     if (isMore) this.copies = copies;
+    const { context } = this.#parts;
+    if (isMore && context.slotCount !== SLOTS)
+      context.putChecked(
+        SLOT_COUNT,
+        written((writer) => writer.varint(context.slotCount)),
+      );
     if (isMore && before !== null)
       this.#parts.context.log('warn', 'spaces were enabled twice with different copies; using the greater', { copies });
     if (isMore) this.#parts.copiesChanged();

@@ -17,8 +17,9 @@ import {
   numberOfKey,
   prefixOfCopy,
   SETTINGS,
+  SLOT_COUNT,
 } from './keys.ts';
-import { Rows } from './rows.ts';
+import { Rows, written } from './rows.ts';
 
 export type Hash = (bytes: Uint8Array) => Uint8Array;
 
@@ -26,6 +27,7 @@ export class StoredSpaces {
   readonly store: OrderedStore;
   readonly hash: Hash;
   readonly rows: Rows;
+  #slotCount: number | undefined;
 
   constructor(store: OrderedStore, hash: Hash) {
     this.store = store;
@@ -33,7 +35,25 @@ export class StoredSpaces {
     this.rows = new Rows(store, this.slotOf);
   }
 
-  readonly slotOf = (name: string): number => shardOf(name, SLOTS, this.hash);
+  readonly slotOf = (name: string): number => shardOf(name, this.slotCount, this.hash);
+
+  get slotCount(): number {
+    return (this.#slotCount ??=
+      readChecked(SLOT_COUNT, this.store.get(SLOT_COUNT), (reader) => reader.varint()) ?? SLOTS);
+  }
+
+  /** Call before any row is stored. */
+  set slotCount(count: number) {
+    if (count === this.slotCount) return;
+    this.#slotCount = count;
+    this.store.put(
+      SLOT_COUNT,
+      withChecksum(
+        SLOT_COUNT,
+        written((writer) => writer.varint(count)),
+      ),
+    );
+  }
 
   /** Null if spaces are not enabled, as after a restore. */
   get copies(): CopyCount | null {
@@ -42,7 +62,7 @@ export class StoredSpaces {
 
   /** The slots of which `node` is no serving holder. Its copies in them, if any, may be incomplete. */
   missingSlots(node: string): number[] {
-    return Array.from({ length: SLOTS }, (_, slot) => slot).filter((slot) => {
+    return Array.from({ length: this.slotCount }, (_, slot) => slot).filter((slot) => {
       const key = LISTS + keyOfSlot(slot);
       return !isServing(stateOf(readChecked(key, this.store.get(key), readList) ?? [], node));
     });

@@ -187,7 +187,6 @@ test('a directory is bound to its space, keeps offline writes, and can be destro
   const offline = await openLeaf(member, 'team:7', { dir, join: [] });
   await offline.register('draft').set('offline');
   expect(offline.status().space).toEqual({ name: 'team:7', state: 'connecting', refusal: null });
-  expect(await outcomeOf(offline.backup().next())).toBe('InvalidOption');
   await offline.close();
   expect(await outcomeOf(openLeaf(member, 'team:8', { dir }))).toBe('SpaceMismatch');
   expect(await outcomeOf(openStore({ dir, role: 'leaf' }))).toBe('SpaceMismatch');

@@ -4,7 +4,7 @@ import type { CopyCount } from '../../src/protocol/spaces.ts';
 import type { DriverLimits } from '../../src/node/spaces/driver.ts';
 import { openStore } from './stores.ts';
 
-/** Limits that make a test quick. Set `slotCount: 1024` for a store that is verified, restored or opened without them. */
+/** Limits that make a test quick. Set `slotCount: 1024` for a store that is also opened without them. */
 export const QUICK_SPACES: DriverLimits = { idleMs: 400, compareMs: 200, retryMs: 10, dueMs: 200, slotCount: 32 };
 
 /** The option `spaces` of `open`, with any of the internal limits. */

@@ -41,7 +41,7 @@ export const LONG: readonly string[] = files(`
 export const SHARING: readonly string[] = files(`
   agreement/machine agreement/machine-parts agreement/table console/cluster console/devices console/frame console/health
   crdts/list crdts/list-gaps http/operator http/shortcuts http/topology protocol/agreement-codec
-  auth/keys-and-tokens auth/user-tokens backup/backup backup/maintenance bin/progress bin/text browser/msgpack
+  auth/keys-and-tokens auth/user-tokens backup/backup backup/maintenance backup/spaces bin/progress bin/text browser/msgpack
   browser/primitives browser/seal browser/sha256 client/waits cluster/detector cluster/placement
   collections/collection collections/query crdts/clock crdts/document-log crdts/dot-index crdts/editing crdts/engine
   crdts/error-class crdts/handles crdts/large-clocks crdts/large-counters crdts/positions crdts/record crdts/types
