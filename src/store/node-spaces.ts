@@ -9,9 +9,11 @@ import type { Config, OpenOptions } from '../node/options.ts';
 import { SpaceLeafServer } from '../node/space-leaves/server.ts';
 import { leavingError, MemberSpaces } from '../node/spaces/member-spaces.ts';
 import type { SpacesLimits } from '../spaces/contract.ts';
+import { hasSpaces } from '../spaces/keys.ts';
+import type { Storage } from '../storage/contract.ts';
 import { isComposing } from './drafting.ts';
 import type { Platform } from './platform.ts';
-import { type CopySetting, SpaceCopy } from './space-copy.ts';
+import type { CopySetting, runtimeOf, SpaceCopy } from './space-copy.ts';
 import { Standing } from './standing.ts';
 import type { Store } from './store.ts';
 import type { StoreHost } from './store-host.ts';
@@ -25,6 +27,8 @@ export interface StoreSpaces {
 export interface SpacesParts extends Pick<Platform, 'config' | 'storage' | 'makeRole' | 'spans'> {
   readonly limits: Partial<SpacesLimits>;
   readonly peers: CopySetting['peers'];
+  /** The result of `preloadSpaces`. */
+  readonly preloaded: typeof runtimeOf | undefined;
 }
 
 /** For tests: under this key, the option `spaces` takes all of `SpacesLimits`. */
@@ -42,6 +46,13 @@ export function splitSpaces(options: OpenOptions): [limits: Partial<SpacesLimits
   if (loadedMax === undefined) return [limits, others];
   check('spaces.loadedMax', loadedMax, isCount(loadedMax, 1, 1_000_000), 'an integer from 1 to 1,000,000');
   return [{ ...limits, loadedMax }, others];
+}
+
+const importRuntime = async (): Promise<typeof runtimeOf> => (await import('./space-copy.ts')).runtimeOf;
+
+/** Imports the code of spaces if the store has any, because they must start together with it. */
+export function preloadSpaces(storage: Storage): Promise<typeof runtimeOf> | undefined {
+  return hasSpaces(storage) ? importRuntime() : undefined;
 }
 
 /** Defines `store.space` and `store.spaces`. Returns null on a leaf. */
@@ -81,8 +92,9 @@ export function startSpaces(host: StoreHost, node: Node, parts: SpacesParts): St
     storage,
     logger: config.logger,
     limits,
-    load: (...given) => new SpaceCopy(setting, ...given),
     backup: clusterBackupOf,
+    runtime: parts.preloaded?.(setting),
+    importRuntime: async () => (await importRuntime())(setting),
     enabled: () => (node.guard = () => guard(host)),
   });
   define(async (name: string, options?: SpacesWait) => (await member.open(name, options)).store, member);

@@ -32,7 +32,7 @@ import { destroyStore } from './destroying.ts';
 import { Inspector } from './inspector.ts';
 import { type MemberAgreement, startAgreement } from './node-agreement.ts';
 import { asksForFiles, startFiles } from './node-files.ts';
-import { splitSpaces, startSpaces, type StoreSpaces } from './node-spaces.ts';
+import { preloadSpaces, type SpacesParts, splitSpaces, startSpaces, type StoreSpaces } from './node-spaces.ts';
 import { observe } from './observation.ts';
 import type { Platform } from './platform.ts';
 import { splitRules } from './rule-options.ts';
@@ -65,7 +65,7 @@ export async function open(options: OpenOptions): Promise<Store> {
   let agreement: MemberAgreement | null = null;
   let spaces: StoreSpaces | null = null;
   const makeRole = roleInNodeWith(rules);
-  const [named, isBound] = await readSaved(config, storage);
+  const [named, isBound, preloaded] = await readSaved(config, storage);
   const vote = await loadVote(config.role === 'member' ? home : null);
   const platform: Platform = {
     config: named,
@@ -87,6 +87,7 @@ export async function open(options: OpenOptions): Promise<Store> {
         makeRole,
         spans,
         limits,
+        preloaded,
         peers: () => (peers as Peers).status(),
       });
       if (spaces !== null) answerForwarded(spaces.member, () => slot.store as Store, { logger: config.logger, spans });
@@ -157,11 +158,14 @@ export async function open(options: OpenOptions): Promise<Store> {
   });
 }
 
-/** Returns the config with the saved name, and whether the store holds a named space. Closes the storage if it cannot be read. */
-async function readSaved(config: Config, storage: Storage): Promise<[Config, boolean]> {
+/**
+ * Returns the config with the saved name, whether the store is a leaf's copy of a named space, and the code for a member's
+ * spaces if it has any. Closes the storage if it cannot be read.
+ */
+async function readSaved(config: Config, storage: Storage): Promise<[Config, boolean, SpacesParts['preloaded']]> {
   try {
     const name = (config.isNameGiven === true ? undefined : savedName(storage)) ?? config.name;
-    return [{ ...config, name }, storage.get(LEAF_SPACE_KEY) !== undefined];
+    return [{ ...config, name }, storage.get(LEAF_SPACE_KEY) !== undefined, await preloadSpaces(storage)];
   } catch (error) {
     await storage.close();
     throw error;

@@ -14,8 +14,8 @@ import type { Network } from '../node/network.ts';
 import { type Node, now } from '../node/node.ts';
 import type { Config } from '../node/options.ts';
 import { CopyStorage } from '../node/spaces/copy-storage.ts';
-import type { Driver } from '../node/spaces/driver.ts';
-import type { AttachedLeaf, NodeCopy } from '../node/spaces/member-spaces.ts';
+import { Driver } from '../node/spaces/driver.ts';
+import type { AttachedLeaf, NodeCopy, SpacesRuntime } from '../node/spaces/member-spaces.ts';
 import type { Level } from '../quorum/levels.ts';
 import type { Replica } from '../replica/replica.ts';
 import type { Channel, CopyParts } from '../spaces/contract.ts';
@@ -40,6 +40,11 @@ export interface CopySetting extends Pick<Platform, 'makeRole' | 'spans'> {
   /** Throws if a write through this host must be refused. */
   readonly guard: (host: StoreHost) => void;
 }
+
+export const runtimeOf = (setting: CopySetting): SpacesRuntime => ({
+  newDriver: (options) => new Driver(options),
+  newCopy: (...parts) => new SpaceCopy(setting, ...parts),
+});
 
 /** `Store.begin` sets these before it first awaits. */
 interface Started {
@@ -185,7 +190,7 @@ export class SpaceCopy implements NodeCopy, SharedCopy {
 
   end(error: HearsayError | null): void {
     const { node, store } = this.#started;
-    this.failure = error ?? closedError(this.name);
+    this.failure = error ?? (this.#hasHandles ? closedError(this.name) : UNLOADED);
     this.#ended();
     this.#storage.end(this.failure);
     node.end(this.failure);
@@ -234,6 +239,9 @@ export class SpaceCopy implements NodeCopy, SharedCopy {
     return { store: space, release: () => void space.close().catch(() => {}) };
   }
 }
+
+/** Ends a copy that no caller has seen. Creating an error for each would slow down unloading. */
+const UNLOADED = new HearsayError('StorageClosed', 'The space was unloaded.');
 
 function notInSpaces(): never {
   throw new HearsayError('InvalidOption', 'This operation acts on the cluster. Call it on the store, not on a space.');

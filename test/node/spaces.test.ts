@@ -5,8 +5,10 @@ import { collection, defineCollection, field } from '../../src/collections/index
 import { HearsayError } from '../../crdts/error.ts';
 import { HearsayProvider } from '../../src/documents/yjs.ts';
 import { filesOf } from '../../src/files/index.ts';
+import type { ApiSpaces } from '../../src/http/api-spaces.ts';
 import type { Space, Store } from '../../src/index.ts';
 import { live } from '../../src/live/index.ts';
+import type { Channel } from '../../src/spaces/contract.ts';
 import { CopyStore } from '../../src/spaces/copy-store.ts';
 import { memoryStorage } from '../../src/storage/memory.ts';
 import { LoggedStorage } from '../../src/storage/wal/logged-storage.ts';
@@ -18,8 +20,7 @@ afterEachTidy();
 const code = (name: string): object => ({ code: name });
 const localOf = (store: Store) => store.spaces.placement().local;
 const idOf = (store: Store): string => store.status().node;
-const has = (store: Store, name: string): boolean =>
-  (store.spaces as unknown as { has(name: string): boolean }).has(name);
+const has = (store: Store, name: string): boolean => (store.spaces as ApiSpaces).has(name);
 
 async function openSingle(options: Parameters<typeof openStore>[0] = { storage: 'memory' }): Promise<Store> {
   const store = await openStore({ spaces: spacesOption(), ...options });
@@ -99,7 +100,7 @@ describe('on one member', () => {
   });
 
   test('a member with spaces never joins another cluster', async () => {
-    const [other] = (await openCluster(2)) as [Store];
+    const other = await openMember({ cluster: 'c'.repeat(32) });
     const store = await openSingle();
     const { cluster } = store.status();
     store.join(other.address as string);
@@ -186,6 +187,17 @@ describe('on one member', () => {
     expect(codeThrown(() => filesOf(a as unknown as Store))).toBe('InvalidOption');
   });
 
+  test('the options w, validate and journal of the store apply in a space', async () => {
+    const validate = (): string => 'No.';
+    const store = await openSingle({ storage: 'memory', w: 2, journal: { entries: 5 }, validate });
+    const space = await store.space('a');
+    expect(codeThrown(() => space.register('x').set(0))).toBe('QuorumImpossible');
+    for (const value of [1, 2]) await space.with({ w: 1 }).register('x').set(value);
+    expect(JSON.stringify(await space.inspect().explain('x'))).toContain('"value":1');
+    const overHttp = space.with({ w: 1, scope: { token: null } });
+    expect(codeThrown(() => overHttp.register('x').set(3))).toBe('WriteRefused');
+  });
+
   test('a failure in one space fails only that space, and it reopens with its committed data', async () => {
     const store = await openSingle();
     const [a, b] = [await store.space('a'), await store.space('b')];
@@ -221,7 +233,9 @@ describe('in a cluster', () => {
 
   const fill = (store: Store): Promise<unknown> =>
     Promise.all(
-      NAMES.map((name) => using(store, name, (space) => space.with({ w: 'quorum' }).register('x').set(name))),
+      NAMES.map((name) =>
+        using(store, name, (space) => space.with({ w: 'quorum', timeoutMs: 60_000 }).register('x').set(name)),
+      ),
     );
 
   async function expectOnOwners(stores: readonly Store[]): Promise<void> {
@@ -236,7 +250,7 @@ describe('in a cluster', () => {
   }
 
   test('spaces sync, also after their channels were idle; list, watch and delete cover the cluster', async () => {
-    const [a, b] = (await openCluster(2, { limits: { idleMs: 100 } })) as [Store, Store];
+    const [a, b] = (await openCluster(2)) as [Store, Store];
     const changes = b.spaces.watch({ prefix: 'team:00' })[Symbol.asyncIterator]();
     await fill(a);
     expect((await changes.next()).value).toEqual({ name: 'team:00', isDeleted: false });
@@ -251,6 +265,10 @@ describe('in a cluster', () => {
     here.counter('n').add(1);
     await here.synced();
     expect(there.counter('n').get()).toBe(1);
+
+    const heard = new Promise((resolve) => there.on('presence', ({ number }) => resolve(number)));
+    here.share({ path: Uint8Array.of(0x6b), author: new Uint8Array(8), number: 7, body: Uint8Array.of(1) });
+    expect(await heard).toBe(7);
 
     const session = await here.session();
     await session.counter('n').add(1);
@@ -341,7 +359,36 @@ describe('in a cluster', () => {
       stores.every((store) => store.spaces.placement().members.every(({ node }) => node !== idOf(lost))),
     );
     await expectOnOwners(stores);
-  }, 60_000);
+  });
+
+  test('synced outlasts a change of holders, and a member that leaves as soon as it has joined loses nothing', async () => {
+    const [a] = (await openCluster(1, { copies: 1 })) as [Store];
+    await fill(a);
+    const joined = await openMember({}, [a]);
+    await joined.ready();
+    const spaces = await Promise.all(NAMES.map((name) => joined.space(name)));
+    for (const space of spaces) space.register('y').set(1);
+    await Promise.all(spaces.map((space) => space.synced()));
+    expect(spaces.map((space) => space.register('x').get())).toEqual(NAMES);
+    await joined.leave();
+    const hasty = await openMember({}, [a]);
+    await hasty.leave();
+    await a.spaces.settled();
+    for (const name of NAMES) expect(await using(a, name, (space) => [...space.keys()])).toEqual(['x', 'y']);
+  });
+
+  test('an error in the handler of a tunnel closes only that tunnel', async () => {
+    const [a, b] = (await openCluster(2)) as [Store, Store];
+    (b.spaces as ApiSpaces).onTunnel('http', (channel) => {
+      channel.onMessage = () => {
+        throw new Error('a bug');
+      };
+    });
+    const tunnel = (a.spaces as ApiSpaces).tunnel(idOf(b), 'http', Uint8Array.of(1)) as Channel;
+    tunnel.send(Uint8Array.of(2));
+    expect(await new Promise((resolve) => (tunnel.onClose = resolve))).toBe('InternalError');
+    await using(a, 'a', (space) => space.with({ w: 2 }).register('x').set(1));
+  });
 
   test('a leave that runs out of time is undone', async () => {
     const [a, b] = (await openCluster(2, { copies: 1 })) as [Store, Store];

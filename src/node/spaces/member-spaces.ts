@@ -2,7 +2,8 @@
  * A member's spaces, as the store, the HTTP API and the servers for leaves use them. It turns the state machine's
  * callbacks into promises, and feeds it the membership and the lanes.
  *
- * The machine is created when spaces are enabled here or a peer speaks of them, so a cluster without spaces pays nothing.
+ * The machine's code is imported when spaces are enabled here or a peer speaks of them, so a cluster without spaces pays
+ * nothing.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { PATHS_END } from '../../../crdts/engine.ts';
@@ -25,7 +26,6 @@ import { COPIES_MAX, type CopyCount, SPACES_BYTE } from '../../protocol/spaces.t
 import type { LinkId, Now } from '../../protocol/terms.ts';
 import type { Channel, CopyParts, Done, RunningCopy, SpacesLimits } from '../../spaces/contract.ts';
 import type { Quorums } from '../../spaces/holder-list.ts';
-import { endOf, ROWS, SETTINGS } from '../../spaces/keys.ts';
 import type { NamesPage } from '../../spaces/operations.ts';
 import type { Loan, QuorumRows } from '../../spaces/quorum-reads.ts';
 import type { SlotReport } from '../../spaces/report.ts';
@@ -38,7 +38,7 @@ import { QUORUM_TIMEOUT_MS } from '../limits.ts';
 import type { Logger } from '../logger.ts';
 import { type Node, now } from '../node.ts';
 import { Waiters } from '../waiters.ts';
-import { Driver } from './driver.ts';
+import type { Driver, DriverOptions } from './driver.ts';
 import { NameWatch } from './name-watch.ts';
 import { type AcceptTunnel, headerOf, Tunnels } from './tunnels.ts';
 
@@ -79,20 +79,31 @@ export interface ClusterSource {
   borrow(name: string): Promise<Loan>;
 }
 
+/** The code that runs spaces. */
+export interface SpacesRuntime {
+  newDriver(options: DriverOptions): Driver;
+  /** The copy must call `ended` when it has ended. */
+  newCopy(parts: CopyParts, driver: Driver, ended: () => void): NodeCopy;
+}
+
 export interface MemberSpacesOptions {
   /** The node of the default space. */
   readonly node: Node;
   readonly storage: Storage;
   readonly logger: Logger;
   readonly limits: Partial<SpacesLimits>;
-  /** The copy must call `ended` when it has ended. */
-  readonly load: (parts: CopyParts, driver: Driver, ended: () => void) => NodeCopy;
   readonly backup: (source: ClusterSource, signal: AbortSignal | undefined) => AsyncGenerator<Uint8Array, void>;
+  /** Given if the store has spaces. They then start at once. */
+  readonly runtime: SpacesRuntime | undefined;
+  readonly importRuntime: () => Promise<SpacesRuntime>;
   /** Called once spaces are enabled. */
   readonly enabled: () => void;
 }
 
 const LANE = { byte: SPACES_BYTE, flag: 'readsSpaces' } as const;
+/** Lane messages that may arrive while the runtime is imported. A peer sends 192 KiB before it needs an answer. */
+const EARLY_BYTES_MAX = 16 * 1024 * 1024;
+const MESSAGE_BYTES = 100;
 /** The default time for `enable` and `leave`. */
 const SLOW_TIMEOUT_MS = 30_000;
 /** A condition that is waited for is checked at intervals that double up to this. */
@@ -111,12 +122,15 @@ export class MemberSpaces implements ApiSpaces {
   /** The open lanes and the suspects, for a machine that is created later. */
   readonly #peers = new Map<LinkId, string>();
   readonly #suspects = new Set<string>();
+  readonly #early: (readonly [LinkId, Uint8Array])[] = [];
+  #earlyBytes = 0;
+  #starting: Promise<Driver> | undefined;
   readonly #watches = new Set<NameWatch>();
   readonly #calls = new Waiters<symbol, readonly [HearsayError | null, unknown]>();
   #stopping: Promise<void> | undefined;
 
   constructor(options: MemberSpacesOptions) {
-    const { node, storage, logger } = options;
+    const { node, logger, runtime } = options;
     this.#options = options;
     this.#node = node;
     this.#tunnels = new Tunnels(logger);
@@ -126,36 +140,54 @@ export class MemberSpaces implements ApiSpaces {
         this.#driver?.run((machine, at) => machine.opened(link, peer, at));
       },
       received: (link, bytes) => {
-        if (this.#stopping === undefined) this.#start();
-        this.#driver?.run((machine, at) => machine.received(link, bytes, at));
+        if (this.#driver === undefined) this.#hold(link, bytes);
+        else this.#driver.run((machine, at) => machine.received(link, bytes, at));
       },
       closed: (link) => {
         this.#peers.delete(link);
         this.#driver?.run((machine, at) => machine.closed(link, at));
       },
     });
-    const hasRows = [...storage.range(ROWS, endOf(ROWS), { limit: 1 })].length > 0;
-    if (hasRows || storage.get(SETTINGS) !== undefined) this.#driver = this.#newDriver();
+    if (runtime !== undefined) this.#driver = this.#newDriver(runtime);
   }
 
   // ---------------------------------------------------------------- starting and stopping
 
-  #start(): Driver {
-    if (this.#driver !== undefined) return this.#driver;
-    const driver = (this.#driver = this.#newDriver());
+  /** Keeps a message until the machine has started. */
+  #hold(link: LinkId, bytes: Uint8Array): void {
+    if (this.#stopping !== undefined) return;
+    if (this.#earlyBytes > EARLY_BYTES_MAX)
+      return this.lanes.close(link, 'TooSlow', 'Too many messages arrived before spaces had started.');
+    this.#earlyBytes += bytes.length + MESSAGE_BYTES;
+    if (this.#early.push([link, bytes]) > 1) return;
+    this.#start().catch((cause: unknown) => {
+      if (this.#stopping !== undefined) return;
+      this.#options.logger.error({ cause }, 'cannot start spaces on this member');
+      this.lanes.stop();
+    });
+  }
+
+  async #start(): Promise<Driver> {
+    return this.#driver ?? (this.#starting ??= this.#options.importRuntime().then((runtime) => this.#begin(runtime)));
+  }
+
+  #begin(runtime: SpacesRuntime): Driver {
+    this.#checkOpen();
+    const driver = (this.#driver = this.#newDriver(runtime));
     this.membersChanged();
     for (const peer of this.#suspects) this.suspected(peer, true);
     for (const [link, peer] of this.#peers) driver.run((machine, at) => machine.opened(link, peer, at));
+    for (const [link, bytes] of this.#early.splice(0)) driver.run((machine, at) => machine.received(link, bytes, at));
     return driver;
   }
 
-  #newDriver(): Driver {
-    const driver: Driver = new Driver({
+  #newDriver(runtime: SpacesRuntime): Driver {
+    const driver: Driver = runtime.newDriver({
       ...this.#options,
       lanes: this.lanes,
       load: (parts) => {
         this.#checkOpen();
-        const copy: NodeCopy = this.#options.load(parts, driver, () => this.loaded.delete(copy));
+        const copy: NodeCopy = runtime.newCopy(parts, driver, () => this.loaded.delete(copy));
         this.loaded.add(copy);
         return copy;
       },
@@ -288,7 +320,7 @@ export class MemberSpaces implements ApiSpaces {
     await this.#until(isMet, { timeoutMs: Math.min(leftMs(), QUORUM_TIMEOUT_MS), signal });
     const wasOn = this.copies !== null;
     if (!this.#node.subject().identity.isKnown) this.#node.change((replica, at) => replica.admin.register(at));
-    const driver = this.#start();
+    const driver = await this.#start();
     this.membersChanged();
     await this.#ask<void>(driver, (machine, at, done) => machine.enable(copies, at, done), signal);
     // The slots are empty, so they reach their owners quickly. Until then quorums would count fewer holders.
@@ -551,7 +583,7 @@ export class MemberSpaces implements ApiSpaces {
   /** See `InspectorHost.repairSpaces`. */
   async repair(findings: readonly Finding[], signal: AbortSignal | undefined): Promise<string | null> {
     this.#checkOpen();
-    this.#start().run((machine, at) => machine.repair(findings, at));
+    (await this.#start()).run((machine, at) => machine.repair(findings, at));
     let notRepaired: string | null = null;
     for (const name of new Set(
       findings.flatMap(({ space, storageKey }) => (storageKey === undefined ? space : []) ?? []),
