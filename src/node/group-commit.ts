@@ -252,10 +252,16 @@ export class GroupCommit {
     this.#openWritingMs = 0;
     const batch = this.#replica.isDirty ? this.#replica.closeBatch(now()) : undefined;
     committing();
-    storage.commit().then(() => {
-      this.#measure(commit, openedMs, batchClosedMs, writingMs);
-      this.#durable(commit, batch);
-    }, failed);
+    storage.commit().then(
+      () => {
+        this.#measure(commit, openedMs, batchClosedMs, writingMs);
+        this.#durable(commit, batch);
+      },
+      (cause: HearsayError) => {
+        failed(cause);
+        if (!commit.hasFailed) commit.fail(cause);
+      },
+    );
     this.#underWay.push(commit);
     this.#open = new Commit();
     this.#hasWrites = false;
@@ -286,10 +292,10 @@ export class GroupCommit {
     commit.succeed();
   }
 
-  /** Fails every commit that is not durable. Returns how many of the lost writes were not awaited. */
+  /** Fails every commit that will not become durable. Returns how many of the lost writes were not awaited. */
   fail(error: HearsayError): number {
     let unawaitedCount = 0;
-    for (const commit of [...this.#underWay.splice(0), this.#open]) {
+    for (const commit of [...(this.#parts.storage.keepsCommits ? [] : this.#underWay.splice(0)), this.#open]) {
       unawaitedCount += commit.unawaitedCount;
       commit.fail(error);
     }

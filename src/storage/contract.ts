@@ -37,6 +37,8 @@ export interface Storage extends OrderedStore {
    * not become durable. The memory storage cannot roll back, and only rejects further writes.
    */
   abandon(error: HearsayError): void;
+  /** True if commits that are in flight still complete after `abandon`, as those of one space in a shared storage do. */
+  readonly keepsCommits?: boolean;
   /**
    * Returns a view of the durable state (in memory, the committed state). It stays unchanged while writes continue.
    *

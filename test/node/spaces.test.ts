@@ -203,16 +203,21 @@ describe('on one member', () => {
     const [a, b] = [await store.space('a'), await store.space('b')];
     await a.register('x').set(1);
     const failed = new Promise((resolve) => a.on('error', resolve));
+    const inFlight = a.counter('n').add(1);
+    // The space closes its batch at the end of this turn, and the store commits it in the next.
+    await new Promise((resolve) => setImmediate(resolve));
     const lost = a.register('x').set(2);
     vi.spyOn(CopyStore.prototype, 'put').mockImplementationOnce(() => {
       throw new Error('a bug');
     });
     expect(() => a.register('y').set(1)).toThrow('a bug');
     vi.restoreAllMocks();
-    await expect(lost).rejects.toMatchObject(code('StorageFailed'));
+    await inFlight;
+    // A batch may close early, so either outcome is possible, but it must be the true one.
+    const expected = await lost.then(() => 2, () => 1);
     expect(await failed).toMatchObject(code('StorageFailed'));
     await Promise.all([b.register('x').set(3), store.register('x').set(4)]);
-    expect(await using(store, 'a', (space) => space.register('x').get())).toBe(1);
+    expect(await using(store, 'a', (space) => [space.counter('n').get(), space.register('x').get()])).toEqual([1, expected]);
     expect(codeThrown(() => a.register('x').get())).toBe('StorageFailed');
   });
 

@@ -9,6 +9,7 @@ import { MemorySnapshot } from '../../storage/memory.ts';
 import type { Driver } from './driver.ts';
 
 export class CopyStorage implements Storage {
+  readonly keepsCommits = true;
   readonly #driver: Driver;
   readonly #parts: CopyParts;
   readonly #summary: () => CopySummary;
