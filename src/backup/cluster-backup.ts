@@ -10,7 +10,7 @@
  * So the member needs room for eight spaces besides its own.
  */
 import type { HearsayError } from '../../crdts/error.ts';
-import type { ClusterSource } from '../node/spaces/member-spaces.ts';
+import type { ClusterSource } from '../node/spaces/contract.ts';
 import type { Loan, QuorumRow } from '../spaces/quorum-reads.ts';
 import { StoredSpaces } from '../spaces/stored.ts';
 import { sha256 } from '../system/hash.ts';

@@ -67,7 +67,7 @@ export function startSpaces(host: StoreHost, node: Node, parts: SpacesParts): St
   const guard = (writer: StoreHost): void => {
     if (member.isLeaving) throw leavingError();
     if (!isComposing) return;
-    const hosts = [host, ...Array.from(member.loaded, (copy) => (copy as SpaceCopy).host)];
+    const hosts = [host, ...Array.from(member.running.loaded, (copy) => (copy as SpaceCopy).host)];
     if (hosts.some((other) => other !== writer && other.isBatching))
       throw new HearsayError(
         'CrossSpaceBatch',
@@ -78,13 +78,13 @@ export function startSpaces(host: StoreHost, node: Node, parts: SpacesParts): St
   const setting: CopySetting = {
     ...parts,
     guard,
-    isConnected: (peer) => member.isConnected(peer),
+    isConnected: (peer) => member.running.isConnected(peer),
     host: {
       node: () => node.id,
       cluster: () => node.cluster,
       memberOf: (id) => (id === node.id ? identity.self : identity.nodes().get(id)?.entry),
       isRevoked: (grant) => isRevoked(engine, grant),
-      isTrusted: (peer) => !member.isSuspected(peer),
+      isTrusted: (peer) => !member.running.isSuspected(peer),
     },
   };
   const member: MemberSpaces = new MemberSpaces({
@@ -116,7 +116,7 @@ class MemberStanding extends Standing {
   }
 
   override get isReady(): boolean {
-    return (this.#isReady ||= this.isAlone || (super.isReady && this.#spaces.isInformed));
+    return (this.#isReady ||= this.isAlone || (super.isReady && this.#spaces.running.isInformed));
   }
 }
 

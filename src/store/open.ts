@@ -101,11 +101,11 @@ export async function open(options: OpenOptions): Promise<Store> {
     removing: (node) => agreement?.operator.checkRemoval(node),
     closing: async () => {
       spaces?.leaves.close();
-      await Promise.all([agreement?.close(), spaces?.member.stop()]);
+      await Promise.all([agreement?.close(), spaces?.member.running.stop()]);
     },
     network: (parts) => {
-      const lanes = [agreement?.driver.lanes ?? [], spaces?.member.lanes ?? []].flat();
-      return (peers = new Peers(parts, { lanes, spaces: spaces?.member }));
+      const lanes = [agreement?.driver.lanes ?? [], spaces?.member.running.lanes ?? []].flat();
+      return (peers = new Peers(parts, { lanes, spaces: spaces?.member.running }));
     },
     serve: (parts) => {
       if (listen === null) throw new Error('The store was opened without the option listen.');

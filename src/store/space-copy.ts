@@ -15,7 +15,7 @@ import { type Node, now } from '../node/node.ts';
 import type { Config } from '../node/options.ts';
 import { CopyStorage } from '../node/spaces/copy-storage.ts';
 import { Driver } from '../node/spaces/driver.ts';
-import type { AttachedLeaf, NodeCopy, SpacesRuntime } from '../node/spaces/member-spaces.ts';
+import type { AttachedLeaf, NodeCopy, SpacesRuntime } from '../node/spaces/contract.ts';
 import type { Level } from '../quorum/levels.ts';
 import type { Replica } from '../replica/replica.ts';
 import type { Channel, CopyParts } from '../spaces/contract.ts';

@@ -214,10 +214,16 @@ describe('on one member', () => {
     vi.restoreAllMocks();
     await inFlight;
     // A batch may close early, so either outcome is possible, but it must be the true one.
-    const expected = await lost.then(() => 2, () => 1);
+    const expected = await lost.then(
+      () => 2,
+      () => 1,
+    );
     expect(await failed).toMatchObject(code('StorageFailed'));
     await Promise.all([b.register('x').set(3), store.register('x').set(4)]);
-    expect(await using(store, 'a', (space) => [space.counter('n').get(), space.register('x').get()])).toEqual([1, expected]);
+    expect(await using(store, 'a', (space) => [space.counter('n').get(), space.register('x').get()])).toEqual([
+      1,
+      expected,
+    ]);
     expect(codeThrown(() => a.register('x').get())).toBe('StorageFailed');
   });
 

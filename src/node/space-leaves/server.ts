@@ -32,7 +32,8 @@ import { LeafAdmission } from '../leaf-admission.ts';
 import type { Node } from '../node.ts';
 import type { Config } from '../options.ts';
 import { provenOf } from '../proven.ts';
-import type { AttachedLeaf, MemberSpaces } from '../spaces/member-spaces.ts';
+import type { AttachedLeaf } from '../spaces/contract.ts';
+import type { MemberSpaces } from '../spaces/member-spaces.ts';
 import { decodeVisitor, encodeVisitor, relay, type Visitor } from './relay.ts';
 
 /** The time allowed between the handshake and the request. */
@@ -160,7 +161,8 @@ export class SpaceLeafServer {
 
   /** Prefers a holder that responds, then one to which the leaf has no link. A random choice spreads the load. */
   #choose(nodes: readonly string[], linked: readonly string[]): string | undefined {
-    const rankOf = (node: string): number => 2 * Number(this.#spaces.isSuspected(node)) + Number(linked.includes(node));
+    const rankOf = (node: string): number =>
+      2 * Number(this.#spaces.running.isSuspected(node)) + Number(linked.includes(node));
     const least = Math.min(...nodes.map(rankOf));
     const best = nodes.filter((node) => rankOf(node) === least);
     return best[Math.floor(Math.random() * best.length)];
