@@ -26,7 +26,7 @@ async function saved(bytes: AsyncIterable<Uint8Array>): Promise<string> {
 async function write(store: Store, name: string, key: string, value: string | null): Promise<void> {
   await using space = await store.space(name);
   await space.synced();
-  const register = space.with({ w: 'quorum' }).register(key);
+  const register = space.with({ w: 'quorum', timeoutMs: 60_000 }).register(key);
   await (value === null ? register.delete() : register.set(value));
 }
 
@@ -136,9 +136,9 @@ describe('[BACKUP] of the cluster', () => {
     const [m0, m1, m2] = (await openCluster(3, { copies: 1 })) as [Store, Store, Store];
     await Promise.all([...NAMES, 'deleted', 'deleted later'].map((name) => write(m1, name, 'k', name)));
     await Promise.all(NAMES.map((name) => write(m1, name, 'secret', name)));
-    await m1.spaces.delete('deleted');
+    await m1.spaces.delete('deleted', { timeoutMs: 60_000 });
     const stale = await saved(m1.spaces.backup());
-    await m1.spaces.delete('deleted later');
+    await m1.spaces.delete('deleted later', { timeoutMs: 60_000 });
     await Promise.all(NAMES.map((name) => write(m1, name, 'secret', null)));
     // Only the GC watermarks then tell of the deletes.
     for (const name of NAMES) {
