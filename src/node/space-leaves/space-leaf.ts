@@ -153,9 +153,7 @@ export class SpaceLeaf {
       this.#parts.node.keepAll(() => this.#replica.holdersChanged(now()));
       return changed(error);
     }
-    // A member of an earlier version cannot read a token that names spaces.
-    const hint = code === 'InvalidToken' ? ' The member may also be too old to support spaces.' : '';
-    if (isRefusal(code)) this.#refusal = { code, message: message + hint };
+    if (isRefusal(code)) this.#refusal = { code, message };
     if (JSON.stringify(this.status) !== before) changed();
   }
 }
