@@ -66,6 +66,7 @@ export {
   type RemoteAgreement,
   type TokenOptions,
 } from './client.ts';
+export type { SpacesSummary } from '../spaces/summary.ts';
 export type { ShardedKeys } from './sharded.ts';
 export type { BackupOptions, ListOptions, RemoteSession, RemoteSpace, ReportPage } from './space.ts';
 export type { Placement, RemoteSpaces, SpaceChange, SpaceLocation, SpaceNames } from './spaces.ts';

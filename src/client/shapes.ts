@@ -3,6 +3,7 @@
  * store's type declarations need @types/node. A test keeps the two consistent.
  */
 import type { AgreementReport } from '../coordination/operator.ts';
+import type { SpacesSummary } from '../spaces/summary.ts';
 import type { Value } from '../../crdts/value.ts';
 
 export type TypeName = 'register' | 'counter' | 'flag' | 'flag-disable-wins' | 'set' | 'set-remove-wins' | 'map';
@@ -156,6 +157,8 @@ export interface Target {
 export interface Status {
   /** Absent while agreement is off. */
   readonly agreement?: AgreementReport;
+  /** Absent on a leaf, and until spaces are enabled. */
+  readonly spaces?: SpacesSummary;
   readonly cluster: string | null;
   readonly node: string;
   readonly name: string;

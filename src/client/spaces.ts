@@ -1,4 +1,5 @@
 /** `client.spaces`: the calls about named spaces, as in `store.spaces`. space.ts has the data inside one. */
+import type { MemberPlacement } from '../spaces/summary.ts';
 import { ClientError, type SendOptions, spacePath } from './http.ts';
 import type { CallOptions } from './requests.ts';
 import type { RemoteSpace } from './space.ts';
@@ -46,13 +47,7 @@ export interface Placement {
   readonly slots: number;
   readonly unknownSlots: number;
   readonly unavailableSlots: number;
-  readonly members: readonly {
-    readonly node: string;
-    readonly owned: number;
-    readonly ready: number;
-    readonly pending: number;
-    readonly draining: number;
-  }[];
+  readonly members: readonly MemberPlacement[];
   readonly moves: readonly {
     readonly slot: number;
     readonly node: string;

@@ -3,8 +3,9 @@
  * disagree. The command calls it itself, because it must also work with a stopped node and with one that lacks the route.
  *
  * Everything here is computed from facts that the caller passes in. It uses no disk and no network, and it imports
- * nothing, so the command can import it without loading the library.
+ * only spaces-diagnosis.ts, so the command can import it without loading the library.
  */
+import { counted, type SpacesStatus, spacesProblemsOf } from './spaces-diagnosis.ts';
 
 export interface Finding {
   /** What was checked, such as `node` or `clocks`. */
@@ -26,7 +27,7 @@ export interface NodeFacts {
 }
 
 /** The fields of a node's status that the checks read. */
-export interface DiagnosedStatus {
+export interface DiagnosedStatus extends Pick<SpacesStatus, 'spaces'> {
   readonly node: string;
   readonly name: string;
   readonly role: string;
@@ -45,7 +46,11 @@ export interface DiagnosedStatus {
     readonly addresses: readonly string[];
     readonly isSelf: boolean;
     readonly isCurrent: boolean;
-    readonly peer: { readonly state: string | null; readonly reason: string | null } | null;
+    readonly peer: {
+      readonly state: string | null;
+      readonly reason: string | null;
+      readonly link?: string | null;
+    } | null;
   }[];
   readonly links: readonly {
     readonly node: string | null;
@@ -99,6 +104,7 @@ export function diagnose({ status, disk, openFilesMax }: NodeFacts, quote: Quote
     clocks: [...checkOwnClock(status), checkClocks(status)],
     members: status === null ? [] : checkMemberVersions(status),
     agreement: status === null ? [] : checkAgreement(status, quote),
+    spaces: status === null ? [] : checkSpaces(status, quote),
     LAN: status === null ? [] : checkDiscovery(status, quote),
   };
   return Object.entries(checks).flatMap(([check, all]) => all.map((found) => ({ check, ...found })));
@@ -263,6 +269,15 @@ function checkDiscovery({ peers: { discovery } }: DiagnosedStatus, quote: Quote)
   const ours = discovery.sightings.filter(({ isOurs }) => isOurs).length;
   const others = discovery.sightings.length - ours;
   return [good(`LAN discovery found ${ours} nodes of this cluster and ${others} of other clusters.`)];
+}
+
+/** Returns nothing until spaces are enabled. */
+function checkSpaces(status: DiagnosedStatus, quote: Quote): Found[] {
+  const problems = spacesProblemsOf(status, quote);
+  if (status.spaces === undefined || problems.length > 0) return problems;
+  const moveCount = status.spaces.moves.reduce((sum, { slots }) => sum + slots, 0);
+  const moves = moveCount === 0 ? 'is on its owners' : `is available, with ${counted(moveCount, 'move')} left`;
+  return [good(`Every slot ${moves}. This node stores ${counted(status.spaces.local.stored, 'space')}.`)];
 }
 
 // ---------------------------------------------------------------- agreement

@@ -21,6 +21,7 @@ import type { KnownMember } from './contract.ts';
 import { written } from './directory.ts';
 import { nextVersion } from './holder-list.ts';
 import { SETTINGS, SLOT_COUNT } from './keys.ts';
+import type { Standing } from './summary.ts';
 
 export interface OwnersParts {
   readonly context: Context;
@@ -69,6 +70,14 @@ export class Owners {
 
   statusOf(node: string): MemberStatus | undefined {
     return this.#statuses.get(node);
+  }
+
+  standingOf(node: string): Standing {
+    const [status, participant] = [this.#statuses.get(node), this.#participants.get(node)];
+    if (status === 'removed') return 'removed';
+    if (participant === undefined) return 'unaware';
+    if (participant.isDraining || status === 'leaving' || status === 'left') return 'leaving';
+    return status === 'up' ? 'active' : 'joining';
   }
 
   /** The members that have not left and were not removed. */

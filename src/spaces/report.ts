@@ -1,8 +1,9 @@
 /** Describes where slots are and which moves are unfinished, as far as this member knows. */
 import type { CopyCount, HolderState } from '../protocol/spaces.ts';
 import type { CopiesParts } from './copies.ts';
-import { stateOf } from './holder-list.ts';
+import { isServing, stateOf } from './holder-list.ts';
 import type { Slot } from './lists.ts';
+import type { MemberPlacement } from './summary.ts';
 
 export interface SlotHolder {
   readonly node: string;
@@ -29,15 +30,6 @@ export interface Move {
   readonly waitsFor: readonly string[];
 }
 
-export interface MemberPlacement {
-  readonly node: string;
-  /** Numbers of slots. */
-  readonly owned: number;
-  readonly ready: number;
-  readonly pending: number;
-  readonly draining: number;
-}
-
 export interface PlacementReport {
   readonly copies: CopyCount;
   readonly slots: number;
@@ -61,25 +53,30 @@ export function slotReportOf({ context, owners, peers }: CopiesParts, slot: Slot
 }
 
 export function reportOf(parts: CopiesParts, copies: CopyCount): PlacementReport {
-  const { lists, owners } = parts;
-  const none = (node: string): { node: string } & Record<'owned' | Exclude<HolderState, 'released'>, number> => ({
+  const { context, lists, owners, peers } = parts;
+  const none = (node: string): { -readonly [Field in keyof MemberPlacement]: MemberPlacement[Field] } => ({
     node,
+    standing: owners.standingOf(node),
+    isReachable: node === context.node || peers.isReachable(node),
     owned: 0,
     ready: 0,
     pending: 0,
     draining: 0,
+    alone: 0,
   });
   const members = new Map(owners.members.map((node) => [node, none(node)]));
   const moves: Move[] = [];
   let unavailableSlots = 0;
   for (const slot of lists.slots) {
     const { holders } = slotReportOf(parts, slot);
+    const serving = holders.filter(({ state, isReachable }) => isReachable && isServing(state));
     for (const holder of holders) {
       const { node, state, isOwner } = holder;
       const counts = members.get(node) ?? none(node);
       members.set(node, counts);
       if (isOwner) counts.owned++;
       if (state !== 'released') counts[state]++;
+      if (isServing(state) && serving.every((other) => other === holder)) counts.alone++;
       if (!isOwner || state !== 'ready') moves.push(moveOf(parts, slot, holder, holders));
     }
     const reachable = new Set(holders.filter(({ isReachable }) => isReachable).map(({ node }) => node));

@@ -309,6 +309,11 @@ export class Spaces {
     this.#run(now, () => countCreation(this.#parts.context, this.#parts.directory, name, grant));
   }
 
+  /** Counts a caller that has given up because `pin` kept throwing `Overloaded`. */
+  countOverload(): void {
+    this.#parts.context.count('load refused: Overloaded');
+  }
+
   /** Lists one page of the cluster's spaces. Throws `SpacesOff`, and fails with `QuorumNotReached`. */
   list(prefix: string, after: string, now: Now, done: Done<NamesPage>): void {
     this.checkOn();

@@ -126,7 +126,7 @@ function nodesOwn(path: string, source: string): string[] {
 function mayReach(path: string, room: number, imported: string): boolean {
   const target = posix.join(posix.dirname(path), imported);
   // `hearsay doctor` runs the same checks as the node. They import nothing, and are not public API.
-  if (path.startsWith('bin/') && target === 'src/http/diagnosis.ts') return true;
+  if (path.startsWith('bin/') && /^src\/http\/(spaces-)?diagnosis\.ts$/.test(target)) return true;
   if (OUTSIDE.test(path)) return publicEntries.includes(target) || topFolder(target) === topFolder(path);
   const targetRoom = roomOf(target);
   return targetRoom >= 0 && targetRoom <= room;

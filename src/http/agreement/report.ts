@@ -1,4 +1,5 @@
 /** The status of agreement as a caller may see it. */
+import { spacesStatusOf } from '../routes/spaces.ts';
 import type { AgreementReport } from '../../coordination/operator.ts';
 import type { Call } from '../route.ts';
 import { BOOLEAN, COUNT, ID, list, object, oneOf, orNull, table, TEXT } from '../schema.ts';
@@ -41,9 +42,10 @@ export function reportOf(
   return { ...report, leases: report.leases.filter(isCovered), queues: report.queues.filter(isCovered) };
 }
 
-/** Returns the node's status. It has the field `agreement` only if agreement is on, or has failed. */
+/** Returns the node's status. It has `agreement` only if that is on or has failed, and `spaces` once they are enabled. */
 export function statusOf(call: Call): object {
-  const status = call.store.status();
+  const own = call.store.status();
+  const status = { ...own, ...spacesStatusOf(call, own.state) };
   const agreement = reportOf(call, status);
   const isSilent = agreement === undefined || (agreement.state === 'off' && agreement.failure === null);
   return isSilent ? status : { ...status, agreement };

@@ -17,6 +17,7 @@ import {
   table,
   TEXT,
 } from '../schema.ts';
+import { SPACES_SUMMARY } from './spaces.ts';
 
 const ROLE = oneOf('member', 'leaf');
 const LINK_STATE = oneOf('hello', 'comparing', 'syncing', 'equal');
@@ -131,12 +132,13 @@ const STATUS: Schema = object(
     }),
     refused: COUNTS,
     'agreement?': REPORT,
+    'spaces?': SPACES_SUMMARY,
   },
   { title: 'Status', description: 'The status of the node: `StoreStatus` in the library.' },
 );
 
-/** If the other members have not received everything within an hour, waiting longer will not help. */
-const LEAVE_MS_MAX = 3_600_000;
+/** Handing over a full disk of spaces can take days. */
+const LEAVE_MS_MAX = 7 * 86_400_000;
 
 const PREFIXES: Schema = {
   ...list(TEXT),

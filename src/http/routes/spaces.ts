@@ -4,6 +4,7 @@ import { encodeUtf8 } from '../../../crdts/bytes.ts';
 import type { SpaceRight } from '../../cluster/grants.ts';
 import { COPIES_MAX, type CopyCount } from '../../protocol/spaces.ts';
 import type { NamesPage } from '../../spaces/operations.ts';
+import { type SpacesSummary, summarize } from '../../spaces/summary.ts';
 import type { ApiSpaces, SpaceChange } from '../api-spaces.ts';
 import { coversSpace } from '../callers.ts';
 import { TIMEOUT_PARAMETER } from '../demands.ts';
@@ -51,16 +52,55 @@ const WHERE = object(
   { title: 'SpaceLocation' },
 );
 
+const DIRECTION = oneOf('in', 'out', 'removed');
+
+const SHARES = {
+  copies: COPIES,
+  slots: COUNT,
+  unknownSlots: COUNT,
+  unavailableSlots: COUNT,
+  members: list(
+    object({
+      node: ID,
+      standing: oneOf('active', 'joining', 'leaving', 'removed', 'unaware'),
+      isReachable: BOOLEAN,
+      owned: COUNT,
+      ready: COUNT,
+      pending: COUNT,
+      draining: COUNT,
+      alone: { ...COUNT, description: 'The slots that it serves, and no other reachable member does.' },
+    }),
+  ),
+};
+
+export const SPACES_SUMMARY = object(
+  {
+    ...SHARES,
+    moves: list(
+      object({
+        node: ID,
+        direction: DIRECTION,
+        slots: COUNT,
+        stuckSlots: COUNT,
+        waitsFor: list(object({ node: ID, slots: COUNT, isReachable: BOOLEAN })),
+      }),
+    ),
+    local: object({ stored: COUNT, loaded: COUNT, guests: COUNT }),
+  },
+  { title: 'SpacesSummary', description: 'The placement, with moves grouped by member.' },
+);
+
+/** Returns the field `spaces` of the status. A data directory has no connections, so it has no placement. */
+export function spacesStatusOf({ context }: Call, state: string): { readonly spaces?: SpacesSummary } {
+  const spaces = context.spaces();
+  if (spaces === undefined || spaces.copies === null || state !== 'open') return {};
+  return { spaces: summarize(spaces.placement()) };
+}
+
 const PLACEMENT = object(
   {
-    copies: COPIES,
-    slots: COUNT,
-    unknownSlots: COUNT,
-    unavailableSlots: COUNT,
-    members: list(object({ node: ID, owned: COUNT, ready: COUNT, pending: COUNT, draining: COUNT })),
-    moves: list(
-      object({ slot: COUNT, node: ID, direction: oneOf('in', 'out', 'removed'), state: STATE, waitsFor: list(ID) }),
-    ),
+    ...SHARES,
+    moves: list(object({ slot: COUNT, node: ID, direction: DIRECTION, state: STATE, waitsFor: list(ID) })),
     local: object({ stored: COUNT, loaded: COUNT, guests: COUNT, fetching: COUNT, counts: table(COUNT) }),
   },
   { title: 'Placement' },

@@ -265,6 +265,7 @@ export class MemberSpaces implements ApiSpaces {
       }
     };
     if (await this.running.until(attempt, { timeoutMs, signal })) return result as Result;
+    driver.machine.countOverload();
     throw refusal;
   }
 
