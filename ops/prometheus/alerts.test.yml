@@ -147,3 +147,66 @@ tests:
         exp_alerts:
           - exp_labels: { severity: ticket, job: hearsay }
             exp_annotations: { summary: 2 jobs have failed their last attempt }
+  - interval: 1m
+    input_series:
+      - series: hearsay_placement_unavailable_slots{job="hearsay", instance="ann"}
+        values: "0 512 0 0 512x70"
+      - series: hearsay_placement_moves_stuck{job="hearsay", instance="ann"}
+        values: "7x70"
+      - series: hearsay_placement_moves_stuck{job="hearsay", instance="bob"}
+        values: "0x70"
+      - series: hearsay_placement_moves_stuck{job="hearsay", instance="cem"}
+        values: "0x70"
+      - series: hearsay_placement_moves{job="hearsay", instance="ann", direction="in"}
+        values: "7x70"
+      - series: hearsay_placement_moves{job="hearsay", instance="bob", direction="in"}
+        values: "3x70"
+      - series: hearsay_placement_moves{job="hearsay", instance="cem", direction="in"}
+        values: "700-1x70"
+      - series: hearsay_placement_moves{job="hearsay", instance="dan", direction="in"}
+        values: "0x70"
+      - series: hearsay_placement_members{job="hearsay", instance="ann", standing="active"}
+        values: "2x70"
+      - series: hearsay_placement_copies{job="hearsay", instance="ann"}
+        values: "3x70"
+      - series: hearsay_spaces_guests{job="hearsay", instance="cem"}
+        values: "5x70"
+      - series: hearsay_spaces_guests{job="hearsay", instance="dan"}
+        values: "4x70"
+      - series: hearsay_spaces_loads_refused_total{job="hearsay", instance="ann", code="Overloaded"}
+        values: "0+2x70"
+    alert_rule_test:
+      # A restart does not alert.
+      - eval_time: 3m
+        alertname: HearsaySlotsUnavailable
+        exp_alerts: []
+      - eval_time: 7m
+        alertname: HearsaySlotsUnavailable
+        exp_alerts:
+          - exp_labels: { severity: page, job: hearsay, instance: ann }
+            exp_annotations: { summary: "ann reaches no quorum for the spaces in 512 slots" }
+      - eval_time: 16m
+        alertname: HearsayMovesStuck
+        exp_alerts:
+          - exp_labels: { severity: ticket, job: hearsay }
+            exp_annotations: { summary: "7 moves of slots wait for an unreachable member" }
+      - eval_time: 40m
+        alertname: HearsayMovesSlow
+        exp_alerts:
+          - exp_labels: { severity: ticket, instance: bob }
+            exp_annotations: { summary: "bob sees 3 moves of slots that make no progress" }
+      - eval_time: 16m
+        alertname: HearsayTooFewOwners
+        exp_alerts:
+          - exp_labels: { severity: ticket, job: hearsay, instance: ann }
+            exp_annotations: { summary: "ann sees only 2 members that can own slots, fewer than the copies" }
+      - eval_time: 65m
+        alertname: HearsayGuestCopiesStay
+        exp_alerts:
+          - exp_labels: { severity: ticket, job: hearsay, instance: dan }
+            exp_annotations: { summary: "dan keeps 4 spaces that belong on other members" }
+      - eval_time: 20m
+        alertname: HearsaySpacesOverloaded
+        exp_alerts:
+          - exp_labels: { severity: ticket, instance: ann }
+            exp_annotations: { summary: "ann keeps reaching its limit of loaded spaces" }

@@ -147,3 +147,39 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: "{{ $value }} jobs have failed their last attempt"
+      - alert: HearsaySlotsUnavailable
+        expr: hearsay_placement_unavailable_slots > 0
+        for: 2m
+        labels: { severity: page }
+        annotations:
+          summary: "{{ $labels.instance }} reaches no quorum for the spaces in {{ $value }} slots"
+      - alert: HearsayMovesStuck
+        expr: max by (job) (hearsay_placement_moves_stuck) > 0
+        for: 15m
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $value }} moves of slots wait for an unreachable member"
+      - alert: HearsayMovesSlow
+        expr: sum by (instance) (hearsay_placement_moves) > 0 and sum by (instance) (changes(hearsay_placement_moves[30m])) == 0 and on (instance) hearsay_placement_moves_stuck == 0
+        for: 30m
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $labels.instance }} sees {{ $value }} moves of slots that make no progress"
+      - alert: HearsayTooFewOwners
+        expr: hearsay_placement_members{standing="active"} < ignoring (standing) hearsay_placement_copies
+        for: 15m
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $labels.instance }} sees only {{ $value }} members that can own slots, fewer than the copies"
+      - alert: HearsayGuestCopiesStay
+        expr: min_over_time(hearsay_spaces_guests[1h]) > 0 and on (instance) sum by (instance) (hearsay_placement_moves) == 0
+        for: 1h
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $labels.instance }} keeps {{ $value }} spaces that belong on other members"
+      - alert: HearsaySpacesOverloaded
+        expr: sum by (instance) (increase(hearsay_spaces_loads_refused_total{code="Overloaded"}[10m])) > 0
+        for: 15m
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $labels.instance }} keeps reaching its limit of loaded spaces"

@@ -11,6 +11,8 @@ import { leavingError, MemberSpaces } from '../node/spaces/member-spaces.ts';
 import type { SpacesLimits } from '../spaces/contract.ts';
 import { hasSpaces } from '../spaces/keys.ts';
 import type { Storage } from '../storage/contract.ts';
+import { summarize } from '../spaces/summary.ts';
+import type { ObservedSpaces } from '../telemetry/metrics/observed.ts';
 import { isComposing } from './drafting.ts';
 import type { Platform } from './platform.ts';
 import type { CopySetting, runtimeOf, SpaceCopy } from './space-copy.ts';
@@ -22,6 +24,8 @@ export interface StoreSpaces {
   readonly member: MemberSpaces;
   readonly leaves: SpaceLeafServer;
   readonly standing: Standing;
+  /** Returns what the metrics read. Undefined until spaces are enabled, and once the node has failed. */
+  observe(): ObservedSpaces | undefined;
 }
 
 export interface SpacesParts extends Pick<Platform, 'config' | 'storage' | 'makeRole' | 'spans'> {
@@ -98,10 +102,16 @@ export function startSpaces(host: StoreHost, node: Node, parts: SpacesParts): St
     enabled: () => (node.guard = () => guard(host)),
   });
   define(async (name: string, options?: SpacesWait) => (await member.open(name, options)).store, member);
+  const observe = (): ObservedSpaces | undefined => {
+    if (member.copies === null || node.state !== 'open') return undefined;
+    const placement = member.placement();
+    return { ...summarize(placement), counts: placement.local.counts };
+  };
   return {
     member,
     leaves: new SpaceLeafServer(node, member, config),
     standing: new MemberStanding(config, node, member),
+    observe,
   };
 }
 

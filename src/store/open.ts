@@ -144,7 +144,11 @@ export async function open(options: OpenOptions): Promise<Store> {
     },
     userTokens: (node) => new UserTokens(node, key),
     exporter: (look) =>
-      prometheusExporter(async () => ({ ...(await observe(look, dir)), agreement: agreement?.operator.status() })),
+      prometheusExporter(async () => ({
+        ...(await observe(look, dir)),
+        agreement: agreement?.operator.status(),
+        spaces: spaces?.observe(),
+      })),
     warn: ({ message, code }) => process.emitWarning(message, { type: 'HearsayWarning', code }),
     status: () => spaces?.leaves.status() ?? {},
   };

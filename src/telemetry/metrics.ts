@@ -14,6 +14,7 @@ import type { Metric } from './metrics/metric.ts';
 import { API, NETWORK } from './metrics/network.ts';
 import { PEERS } from './metrics/peers.ts';
 import { SYNC } from './metrics/replication.ts';
+import { SPACES } from './metrics/spaces.ts';
 import { IDENTITY, STORAGE, WRITES } from './metrics/store.ts';
 
 /** The sections of docs/reference/METRICS.md, in order. */
@@ -26,6 +27,7 @@ export const METRICS_BY_PART: ReadonlyMap<string, readonly Metric[]> = new Map([
   ['HTTP API', API],
   ['Storage', STORAGE],
   ['Agreement (only while it is on)', AGREEMENT],
+  ['Spaces (only once they are enabled)', SPACES],
 ]);
 
 export const METRICS: readonly Metric[] = [...METRICS_BY_PART.values()].flat();

@@ -1,6 +1,7 @@
 /** The snapshot of a node that every metric reads. It is taken at scrape time. */
 import type { AgreementStatus } from '../../agreement/contract.ts';
 import type { ReplicaMeasures, ReplicaStatus } from '../../replica/contract.ts';
+import type { SpacesSummary } from '../../spaces/summary.ts';
 import type { HttpMeter } from '../http-meter.ts';
 import type { Meter } from '../meter.ts';
 
@@ -40,6 +41,12 @@ export interface Observed {
   readonly refused: Readonly<Record<string, number>>;
   /** Absent on a leaf. */
   readonly agreement?: ObservedAgreement | undefined;
+  /** Absent on a leaf, and until spaces are enabled. */
+  readonly spaces?: ObservedSpaces | undefined;
+}
+
+export interface ObservedSpaces extends SpacesSummary {
+  readonly counts: Readonly<Record<string, number>>;
 }
 
 export interface ObservedAgreement extends AgreementStatus {
