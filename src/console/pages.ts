@@ -4,6 +4,7 @@ import { ClusterPage } from './cluster/page.ts';
 import { DataPage } from './data/page.ts';
 import { DevicesPage } from './devices/page.ts';
 import { HealthPage } from './health/page.ts';
+import { inSpace } from './in-space.ts';
 import type { PageProps } from './router.ts';
 import { WhyPage } from './why/page.ts';
 
@@ -16,8 +17,8 @@ export interface Page {
 
 export const PAGES: readonly [Page, ...Page[]] = [
   { name: 'cluster', title: 'Cluster', component: ClusterPage },
-  { name: 'data', title: 'Data', component: DataPage },
-  { name: 'why', title: 'Why', component: WhyPage },
+  { name: 'data', title: 'Data', component: inSpace('data', DataPage) },
+  { name: 'why', title: 'Why', component: inSpace('why', WhyPage) },
   { name: 'devices', title: 'Devices', component: DevicesPage },
   { name: 'health', title: 'Health', component: HealthPage },
 ];

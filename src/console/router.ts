@@ -21,9 +21,15 @@ export function routeOf(hash: string): Route {
   return { page, params: Object.fromEntries(new URLSearchParams(query)) };
 }
 
-/** Returns the `href` of a page. Undefined parameters are omitted; empty ones are kept, because a key can be empty. */
+/**
+ * Returns the `href` of a page. Undefined parameters are omitted; empty ones are kept, because a key can be empty.
+ * The current `space` is kept unless `params` has that name.
+ */
 export function hrefOf(page: string, params: Params = {}): string {
-  const given = Object.entries(params).filter((entry): entry is [string, string] => entry[1] !== undefined);
+  const { space } = routeOf(globalThis.location?.hash ?? '').params;
+  const given = Object.entries({ space, ...params }).filter(
+    (entry): entry is [string, string] => entry[1] !== undefined,
+  );
   return `#/${page}${given.length === 0 ? '' : `?${new URLSearchParams(given).toString()}`}`;
 }
 

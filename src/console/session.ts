@@ -1,11 +1,13 @@
 /** The client and the caller's rights, which the shell provides to every page. */
 import { createContext } from 'preact';
 import { useContext } from 'preact/hooks';
-import type { Client, Rights } from '../client/index.ts';
+import type { Client, RemoteSpace, Rights } from '../client/index.ts';
 
 export interface Session {
   /** app.ts notices a rejected token or an unreachable node within seconds, so pages need only show the error. */
   readonly client: Client;
+  /** The data of the chosen space. `rights` and `canWrite` apply to that space. */
+  readonly space: RemoteSpace;
   readonly rights: Rights;
   readonly isAdmin: boolean;
   /** Returns true if the caller may write `key` or, without a key, any key at all. */
@@ -16,10 +18,22 @@ export function sessionOf(client: Client, rights: Rights): Session {
   const { mode, writable } = rights;
   return {
     client,
+    space: client,
     rights,
     isAdmin: mode === 'admin',
     canWrite: (key) => writable?.some((prefix) => key?.startsWith(prefix) ?? true) ?? true,
   };
+}
+
+/** Returns the session inside a named space. A right to a space covers all of its keys. */
+export function sessionIn({ client, rights, isAdmin }: Session, name: string): Session {
+  const modes = isAdmin
+    ? ['write']
+    : (rights.spaces ?? [])
+        .filter((right) => (right.prefix === undefined ? right.name === name : name.startsWith(right.prefix)))
+        .map(({ mode }) => mode);
+  const inside = { ...rights, prefixes: modes.length > 0 ? null : [], writable: modes.includes('write') ? null : [] };
+  return { ...sessionOf(client, inside), space: client.space(name) };
 }
 
 export const SessionContext = createContext<Session | null>(null);

@@ -42,7 +42,7 @@ export function Shell({ onSignOut }: { readonly onSignOut: () => void }): VNode 
       </nav>
       <div class="caller">
         <span class="node-name muted" title="The node that serves this console">${nodeName}</span>
-        ${!canWrite() && html`<span class="badge">Read-only</span>`}
+        ${!canWrite() && !rights.spaces?.some(({ mode }) => mode === 'write') && html`<span class="badge">Read-only</span>`}
         ${rights.token && html`<button class="small" onClick=${onSignOut}>Sign out</button>`}
       </div>
     </header>

@@ -12,6 +12,7 @@ import { graphOf } from './graph.ts';
 import { type History, recorded } from './history.ts';
 import { ClusterMap } from './map.ts';
 import { Members } from './members.ts';
+import { Placement } from './placement.ts';
 import { safetyOf } from './safety.ts';
 
 // Only the server of `hearsay demo` adds this tag.
@@ -51,6 +52,7 @@ export function ClusterPage(): VNode {
     <div class="notice safety ${TONES[level]}">
       <strong role="status">${sentence}</strong>
       ${advice && html`<p>${advice}</p>`}
+      ${status.spaces && html`<p>This covers the default space. For named spaces, see Placement below.</p>`}
     </div>
     <section class="card" aria-label="Map"><${ClusterMap} graph=${graph} /></section>
     <section class="card">
@@ -59,5 +61,6 @@ export function ClusterPage(): VNode {
         φ grows while a member is silent. The line shows the last minute; above the dashes, the member is suspect. Lag counts writes.
       </p>
     </section>
+    <${Placement} status=${status} />
     <${Agreement} status=${status} />`;
 }

@@ -2,7 +2,7 @@
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import { ITEM } from '../../../crdts/list-fields.ts';
-import { type Client, type Json, type Page, toJson } from '../../client/index.ts';
+import { type RemoteSpace, type Json, type Page, toJson } from '../../client/index.ts';
 import { fromAnswer } from '../../http/json.ts';
 import { confirm } from '../dialog.ts';
 import { formatAgo, formatBytes, plural } from '../format.ts';
@@ -30,10 +30,10 @@ export interface ViewProps {
 const NAME_MAX = 1_024;
 
 const pagesOf =
-  <Item>(client: Client, place: Place, cursorOf: (item: Item) => string, order?: (a: Item, b: Item) => number) =>
+  <Item>(space: RemoteSpace, place: Place, cursorOf: (item: Item) => string, order?: (a: Item, b: Item) => number) =>
   (signal: AbortSignal): Listing<Item> => ({
     read: (query) =>
-      request(client, 'GET', place, {
+      request(space, 'GET', place, {
         query: { ...query, values: !place.type?.startsWith('set') || undefined },
         signal,
       }),
@@ -53,14 +53,14 @@ const bodyOf = (op: string, { value, ttlMs }: Entered): object => ({
 });
 
 export function SetView({ place, changes, isWritable, on }: ViewProps): VNode {
-  const { client } = useSession();
+  const { space } = useSession();
   const [isAdding, setAdding] = useState(false);
-  const post = (body: object) => request(client, 'POST', place, { body });
+  const post = (body: object) => request(space, 'POST', place, { body });
   const add = async (entered: Entered): Promise<void> => {
     const query = { element: JSON.stringify(toJson(entered.value)) };
     // Adding an element again replaces its time to live.
     if (entered.ttlMs === undefined && query.element.length < 8 * NAME_MAX) {
-      const { value: isThere } = await request<{ value: boolean }>(client, 'GET', place, { query });
+      const { value: isThere } = await request<{ value: boolean }>(space, 'GET', place, { query });
       if (isThere) throw new Error('The set has this element. Enter a time to live to change when it expires.');
     }
     await post(bodyOf('add', entered));
@@ -74,7 +74,7 @@ export function SetView({ place, changes, isWritable, on }: ViewProps): VNode {
   };
   return html`${isWritable && html`<div><button onClick=${() => setAdding(true)}>Add element</button></div>`}
     <${Paged} label="Elements" changes=${changes} watched=${place.key} row=${row}
-      listing=${pagesOf<Json>(client, place, (element) => JSON.stringify(element))} empty=${html`<${Empty} title="No elements" />`} />
+      listing=${pagesOf<Json>(space, place, (element) => JSON.stringify(element))} empty=${html`<${Empty} title="No elements" />`} />
     ${isAdding && html`<${ValueDialog} title="Add element" action="Add" save=${add} onClose=${() => setAdding(false)} />`}`;
 }
 
@@ -85,16 +85,16 @@ interface Item {
 
 /** Items are moved and removed by id, because their indexes shift when others change the list. */
 export function ListView({ place, changes, isWritable, on, hrefTo }: ViewProps): VNode {
-  const { client } = useSession();
+  const { space } = useSession();
   /** The position in the open dialog, counted from 1. */
   const [position, setPosition] = useState<string | undefined>(undefined);
-  const post = (body: object) => request(client, 'POST', place, { body });
+  const post = (body: object) => request(space, 'POST', place, { body });
   const insert = (entered: Entered) =>
     post({ ...bodyOf('insert', entered), index: position ? Number(position) - 1 : undefined });
   const move = (id: string, reverse: boolean) =>
     on(async () => {
       // The neighbours may be on another page.
-      const { items } = await request<Page<Item>>(client, 'GET', place, { query: { after: id, reverse, limit: 2 } });
+      const { items } = await request<Page<Item>>(space, 'GET', place, { query: { after: id, reverse, limit: 2 } });
       if (items.length > 0) await post({ op: 'move', id, after: items[reverse ? 1 : 0]?.id ?? null });
     });
   const row = (item: Item): VNode => {
@@ -111,7 +111,7 @@ export function ListView({ place, changes, isWritable, on, hrefTo }: ViewProps):
   };
   return html`${isWritable && html`<div><button onClick=${() => setPosition('')}>Insert item</button></div>`}
     <${Paged} label="Items" changes=${changes} watched=${place.key} row=${row}
-      listing=${pagesOf<Item>(client, place, ({ id }) => id)} empty=${html`<${Empty} title="No items" />`} />
+      listing=${pagesOf<Item>(space, place, ({ id }) => id)} empty=${html`<${Empty} title="No items" />`} />
     ${
       position !== undefined &&
       html`<${ValueDialog} title="Insert item" action="Insert" save=${insert} onClose=${() => setPosition(undefined)}>
@@ -124,14 +124,14 @@ export function ListView({ place, changes, isWritable, on, hrefTo }: ViewProps):
 export type Field = Listed & { readonly field: string };
 
 export function MapView({ place, changes, isWritable, hrefTo }: ViewProps): VNode {
-  const { client } = useSession();
+  const { space } = useSession();
   const [isAdding, setAdding] = useState(false);
   const { key, fields } = place;
   const row = (item: Field) =>
     !isReserved(item.field) &&
     rowsOf(item.field, item, (type) => hrefTo({ key, fields: [...fields, item.field], type }));
   const listing = pagesOf<Field>(
-    client,
+    space,
     place,
     ({ field }) => field,
     (a, b) => byName(a.field, b.field),
@@ -143,8 +143,8 @@ export function MapView({ place, changes, isWritable, hrefTo }: ViewProps): VNod
 }
 
 export function DocumentView({ place: { key, fields }, changes }: ViewProps): VNode {
-  const { client } = useSession();
-  const handle = fields.reduce((parent, name) => parent.map().field(name), client.key(key));
+  const { space } = useSession();
+  const handle = fields.reduce((parent, name) => parent.map().field(name), space.key(key));
   const { data, error } = useLive(changes, key, (signal) => handle.documents({ signal }));
   return html`<${ErrorNotice} error=${error} />
     ${data === undefined ? !error && html`<${Loading} />` : data.length === 0 && html`<${Empty} title="No document" />`}

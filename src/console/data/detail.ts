@@ -1,7 +1,7 @@
 /** The open value: its path, the actions that all types have, and the view of its type. */
 import type { FunctionComponent, VNode } from 'preact';
 import { isListField } from '../../../crdts/list-fields.ts';
-import type { Client, Page } from '../../client/index.ts';
+import type { RemoteSpace, Page } from '../../client/index.ts';
 import { confirm } from '../dialog.ts';
 import { html } from '../html.ts';
 import { usePoll } from '../poll.ts';
@@ -30,9 +30,9 @@ interface DetailProps {
 }
 
 export function Detail({ place: asked, prefix, changes }: DetailProps): VNode {
-  const { client, canWrite } = useSession();
+  const { space, canWrite } = useSession();
   const { key, fields } = asked;
-  const found = usePoll(async (signal) => asked.type ?? typeAt(client, asked, signal), null);
+  const found = usePoll(async (signal) => asked.type ?? typeAt(space, asked, signal), null);
   const type = asked.type ?? found.data;
   const place = { key, fields, type };
   const { error, on } = useAction({ isExclusive: false, after: () => notify(changes, key) });
@@ -47,7 +47,7 @@ export function Detail({ place: asked, prefix, changes }: DetailProps): VNode {
     const contents = type === 'map' ? ', with all fields, lists and documents in it,' : '';
     const body = html`<${Path} place=${place} />${contents} will be deleted on all members. This cannot be undone.`;
     if (!(await confirm({ title: `Delete this ${type?.split('-')[0]}?`, body, action: 'Delete' }))) return;
-    await request(client, 'DELETE', place);
+    await request(space, 'DELETE', place);
     location.assign(hrefTo(fields.length === 0 ? undefined : parentAt(fields.length - 1)));
   });
   const crumbs = [key, ...fields].map((text, depth) => {
@@ -79,15 +79,15 @@ export function Detail({ place: asked, prefix, changes }: DetailProps): VNode {
 const focusOnce = (heading: HTMLElement | null): void => queueMicrotask(() => heading?.focus());
 
 /** Finds the type for a link that names none. Defaults to register. */
-async function typeAt(client: Client, { key, fields }: Place, signal: AbortSignal): Promise<Type> {
+async function typeAt(space: RemoteSpace, { key, fields }: Place, signal: AbortSignal): Promise<Type> {
   const name = fields.at(-1);
   type Named = Page<Listed & Partial<Field> & { readonly key?: string }>;
   // A name sorts first among those that begin with it, and directly before itself followed by NUL.
   const { items } =
     name === undefined
-      ? (await client.request<Named>('GET', '/v1/keys', { query: { prefix: key, limit: 1 }, signal })).json
+      ? (await space.request<Named>('GET', '/v1/keys', { query: { prefix: key, limit: 1 }, signal })).json
       : await request<Named>(
-          client,
+          space,
           'GET',
           { key, fields: fields.slice(0, -1), type: 'map' },
           { query: { after: `${name}\0`, reverse: true, limit: 1 }, signal },

@@ -89,7 +89,7 @@ interface CreateDialogProps {
 
 /** Only a register is written here. Other types exist once they have contents, so the dialog opens them empty. */
 export function CreateDialog({ parent, prefix = '', onCreated, onClose }: CreateDialogProps): VNode {
-  const { client, canWrite } = useSession();
+  const { space, canWrite } = useSession();
   const [name, setName] = useState(prefix);
   const [type, setType] = useState<Type>('register');
   const isRegister = type === 'register';
@@ -98,7 +98,7 @@ export function CreateDialog({ parent, prefix = '', onCreated, onClose }: Create
     if (!canWrite(key)) throw new Error('Your token cannot write this key.');
     if (parent && isReserved(name)) throw new Error('This name is reserved for lists and documents.');
     if (isRegister) {
-      await client.resolve(key, { fields, seen: [], ...entered }).catch((error: { code?: string }) => {
+      await space.resolve(key, { fields, seen: [], ...entered }).catch((error: { code?: string }) => {
         throw error.code === 'ValueChanged'
           ? new Error('A register with this name exists. Open it to edit it.')
           : error;

@@ -7,7 +7,7 @@
  * six connections per host.
  */
 import { useEffect, useMemo } from 'preact/hooks';
-import type { Client } from '../../client/index.ts';
+import type { RemoteSpace } from '../../client/index.ts';
 import { type Polled, usePoll } from '../poll.ts';
 
 /** A listener gets the key that changed, or undefined if any key may have. */
@@ -23,8 +23,8 @@ const RELOAD_MS = 250;
 const SILENCE_MS = 45_000;
 
 /** Reports changes under `prefix` until the connection ends or they become a flood. */
-export async function follow(client: Client, prefix: string, changes: Changes, signal: AbortSignal): Promise<void> {
-  const events = await client.events('GET', '/v1/watch', { query: { prefix }, silenceMs: SILENCE_MS, signal });
+export async function follow(space: RemoteSpace, prefix: string, changes: Changes, signal: AbortSignal): Promise<void> {
+  const events = await space.events('GET', '/v1/watch', { query: { prefix }, silenceMs: SILENCE_MS, signal });
   notify(changes);
   let [count, sinceMs] = [0, performance.now()];
   for await (const { data } of events) {
@@ -34,7 +34,7 @@ export async function follow(client: Client, prefix: string, changes: Changes, s
   }
 }
 
-export function useWatch(client: Client, prefix: string): Changes {
+export function useWatch(space: RemoteSpace, prefix: string): Changes {
   const changes = useMemo<Changes>(() => new Set(), []);
   // A failure is not shown here: the reads report a rejected prefix, and the shell an unreachable node.
   usePoll(
@@ -43,10 +43,10 @@ export function useWatch(client: Client, prefix: string): Changes {
       const abort = (): void => stop.abort();
       signal.addEventListener('abort', abort, { signal: stop.signal });
       document.addEventListener('visibilitychange', abort, { signal: stop.signal });
-      await follow(client, prefix, changes, stop.signal).finally(abort);
+      await follow(space, prefix, changes, stop.signal).finally(abort);
     },
     RECONNECT_MS,
-    [client, prefix],
+    [space, prefix],
   );
   return changes;
 }

@@ -18,13 +18,13 @@ import { byName } from './text.ts';
 type Key = Listed & { readonly key: string };
 
 export function DataPage({ params }: PageProps): VNode {
-  const { client, rights, canWrite } = useSession();
+  const { space, rights, canWrite } = useSession();
   const [isCreating, setCreating] = useState(false);
   const place = placeOf(params);
   // One watch serves the list and the open value, so the prefix must cover its key.
   const covers = (prefix: string): boolean => place?.key.startsWith(prefix) ?? true;
   const prefix = [params['prefix'] ?? [], rights.prefixes ?? ''].flat().find(covers) ?? place?.key ?? '';
-  const changes = useWatch(client, prefix);
+  const changes = useWatch(space, prefix);
 
   const input = useRef<HTMLInputElement>(null);
   useEffect(() => {
@@ -35,7 +35,7 @@ export function DataPage({ params }: PageProps): VNode {
   const hrefTo = (to: Place): string => hrefOf('data', { prefix: prefix || undefined, ...paramsOf(to) });
   const listing = (signal: AbortSignal): Listing<Key> => ({
     read: async (query) =>
-      (await client.request<Page<Key>>('GET', '/v1/keys', { query: { ...query, prefix, values: true }, signal })).json,
+      (await space.request<Page<Key>>('GET', '/v1/keys', { query: { ...query, prefix, values: true }, signal })).json,
     cursorOf: ({ key }) => key,
     order: (a, b) => byName(a.key, b.key),
   });
@@ -49,7 +49,7 @@ export function DataPage({ params }: PageProps): VNode {
   const empty = html`<${Empty} title=${prefix === '' ? 'No keys yet' : 'No keys begin with this prefix'}>
     Keys appear here as soon as they are written.<//>`;
 
-  return html`<${PageHeader} title="Data" lead="The keys on this node. Values update as they change.">
+  return html`<${PageHeader} title="Data" lead="The keys ${params['space'] ? 'in this space' : 'on this node'}. Values update as they change.">
       ${canWrite() ? html`<button class="primary" onClick=${() => setCreating(true)}>New key</button>` : html`<span class="muted">Your token cannot write.</span>`}
     <//>
     <div class="data-panes">

@@ -1,6 +1,6 @@
 /** The location of a value, its form in the URL, and the requests that address it. */
 import { isListField } from '../../../crdts/list-fields.ts';
-import { type Client, keySegment, type SendOptions, type TypeName, type Value } from '../../client/index.ts';
+import { type RemoteSpace, keySegment, type SendOptions, type TypeName, type Value } from '../../client/index.ts';
 import type { Params } from '../router.ts';
 
 /** The types of the HTTP API, which include lists and documents. */
@@ -43,13 +43,13 @@ export function placeOf({ key, fields = '[]', type = '' }: Params): Place | unde
 
 /** Sends a request to `/v1/keys/{key}`. The client's handles have no pages with cursors, and no list item ids. */
 export async function request<Answer extends object>(
-  client: Client,
+  space: RemoteSpace,
   method: string,
   { key, fields, type }: Place,
   { query, ...options }: SendOptions = {},
 ): Promise<Answer> {
   const path = `/v1/keys/${keySegment(key)}`;
-  return (await client.request<Answer>(method, path, { ...options, query: { field: fields, type, ...query } })).json;
+  return (await space.request<Answer>(method, path, { ...options, query: { field: fields, type, ...query } })).json;
 }
 
 export const isDocumentField = (name: string): boolean => name.startsWith('~doc:');

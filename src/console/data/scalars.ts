@@ -24,8 +24,8 @@ export const versionsOf = (record: Stored): string[] =>
   record?.dots.filter(({ outcome }) => outcome === 'wins' || outcome === 'loses').map(({ dot }) => dot) ?? [];
 
 function useReader({ key, fields, type }: Place): (signal?: AbortSignal) => Promise<Stored> {
-  const { client } = useSession();
-  return async (signal) => (await client.explain(key, { fields, type: type as TypeName, signal })).items[0] ?? null;
+  const { space } = useSession();
+  return async (signal) => (await space.explain(key, { fields, type: type as TypeName, signal })).items[0] ?? null;
 }
 
 export function Scalar(props: ViewProps): VNode {
@@ -69,7 +69,7 @@ interface EditorProps {
 
 /** Save replaces only the versions that the editor started from. The node keeps the expiry time. */
 function Editor({ place, base, record, onClose }: EditorProps): VNode {
-  const { client } = useSession();
+  const { space } = useSession();
   const read = useReader(place);
   const count = versionsOf(base).length;
   const isChanged = versionsOf(record).join() !== versionsOf(base).join();
@@ -79,7 +79,7 @@ function Editor({ place, base, record, onClose }: EditorProps): VNode {
     const question = { title: `Change the type from ${from} to ${to}?`, action: 'Change type', isDangerous: false };
     if (from !== to && !(await confirm({ ...question, body: 'Programs that read it may expect the old type.' })))
       return false;
-    return client.resolve(place.key, { fields: place.fields, seen: versionsOf(old), ...entered });
+    return space.resolve(place.key, { fields: place.fields, seen: versionsOf(old), ...entered });
   };
   return html`<${ValueDialog} title="Edit value" action="Save" initial=${base?.value} onClose=${onClose}
     ttlHint=${record?.isPresent && record.expiresMs ? `Unchanged. ${expiryText(record.expiresMs)}` : 'never'}
@@ -99,13 +99,13 @@ function Editor({ place, base, record, onClose }: EditorProps): VNode {
 }
 
 function Counter({ place, record, isWritable, on }: ScalarProps): VNode {
-  const { client } = useSession();
+  const { space } = useSession();
   const [amount, setAmount] = useState('1');
   const add = (sign: number) =>
     on(async () => {
       if (!/^-?\d+$/.test(amount.trim()) || !Number.isSafeInteger(Number(amount)))
         throw new Error('The amount must be a whole number below 2^53.');
-      await request(client, 'POST', place, { body: { op: 'add', amount: sign * Number(amount) } });
+      await request(space, 'POST', place, { body: { op: 'add', amount: sign * Number(amount) } });
     });
   return html`<output class="data-figure">${formatCount((record?.value ?? 0) as number)}</output>
     ${
@@ -118,12 +118,12 @@ function Counter({ place, record, isWritable, on }: ScalarProps): VNode {
 }
 
 function Flag({ place, record, isWritable, on }: ScalarProps): VNode {
-  const { client } = useSession();
+  const { space } = useSession();
   const isOn = record?.isPresent === true;
   const toggle = on(async () => {
     const body = 'Its time to live is removed too.';
     if (isOn && record.expiresMs && !(await confirm({ title: 'Turn the flag off?', body, action: 'Turn off' }))) return;
-    await request(client, 'PUT', place, { body: { value: !isOn } });
+    await request(space, 'PUT', place, { body: { value: !isOn } });
   });
   return html`<output class="data-figure">${isOn ? 'On' : 'Off'}</output>
     <div class="row">

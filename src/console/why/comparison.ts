@@ -28,7 +28,7 @@ export function Compare({ members }: { readonly members: readonly Member[] }): V
       ${current.map((member) => html`<option value=${member.node}>${nameOf(member)}${member.isSelf && ' (this node)'}</option>`)}
     </select>`;
   const obstacle = isAdmin
-    ? current.length < 2 && 'This cluster has only one member'
+    ? current.length < 2 && 'Only one member holds this data'
     : 'Comparing needs an admin token';
   return html`<section class="card stack" aria-label="Compare members">
     <header>
@@ -45,10 +45,10 @@ interface Direction extends Polled<Comparison> {
 }
 
 function useDirection(from: string, to: string): Direction {
-  const { client } = useSession();
+  const { space } = useSession();
   const [after, setAfter] = useState<string | undefined>(undefined);
   return {
-    ...usePoll((signal) => client.compare(from, to, { after, limit: 20, signal }), POLL_MS, [after]),
+    ...usePoll((signal) => space.compare(from, to, { after, limit: 20, signal }), POLL_MS, [after]),
     after,
     setAfter,
   };

@@ -1,7 +1,7 @@
 /** The list of conflicts. It changes only when the user acts, so a click applies to the versions that were shown. */
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
-import type { Client, Found, FoundRecord } from '../../client/index.ts';
+import type { RemoteSpace, Found, FoundRecord } from '../../client/index.ts';
 import { paramsOf } from '../data/place.ts';
 import { Prefixes } from '../data/prefixes.ts';
 import { plural } from '../format.ts';
@@ -17,12 +17,12 @@ const LIMIT = 20;
 
 /** Continues past empty pages until it has found a conflict or reached the end. */
 export async function findConflicts(
-  client: Pick<Client, 'find'>,
+  space: Pick<RemoteSpace, 'find'>,
   options: { readonly prefix: string; readonly after?: string | undefined; readonly signal?: AbortSignal },
   progress: (scanned: number) => void,
 ): Promise<Found> {
   for (let [after, scanned] = [options.after, 0]; ; ) {
-    const page = await client.find({ ...options, what: 'conflicts', limit: LIMIT, after });
+    const page = await space.find({ ...options, what: 'conflicts', limit: LIMIT, after });
     const items = page.items.filter((item) => item.isDamaged ?? !isInternal(item));
     scanned += page.scanned;
     if (items.length > 0 || page.next === null) return { items, scanned, next: page.next };
@@ -35,11 +35,11 @@ export const hrefToWhy = ({ key, fields = [] }: Pick<FoundRecord, 'key' | 'field
   hrefOf('why', paramsOf({ key: key ?? '', fields }));
 
 export function Conflicts({ prefix }: { readonly prefix: string }): VNode {
-  const { client } = useSession();
+  const { space } = useSession();
   const [search, setSearch] = useState<{ after?: string }>({});
   const [scanned, setScanned] = useState(0);
   const [isRefused, setRefused] = useState<boolean | undefined>(undefined);
-  const load = (signal: AbortSignal) => findConflicts(client, { ...search, prefix, signal }, setScanned);
+  const load = (signal: AbortSignal) => findConflicts(space, { ...search, prefix, signal }, setScanned);
   const { data, error, refresh } = usePoll(load, null, [search]);
   const [resolved, setResolved] = useState<readonly FoundRecord[]>([]);
   const searchFrom = (after?: string): void => {

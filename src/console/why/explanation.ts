@@ -20,15 +20,15 @@ const POLL_MS = 1_500;
 const COPIES_MS = 5_000;
 
 export function Explanation({ place, members }: { readonly place: Place; readonly members: readonly Member[] }): VNode {
-  const { client } = useSession();
+  const { space } = useSession();
   const { key, fields } = place;
   const [cursors, setCursors] = useState<readonly string[]>([]);
   const [isRefused, setRefused] = useState(false);
   const after = cursors.at(-1);
-  const load = (signal: AbortSignal) => client.explain(key, { fields, after, limit: 20, signal });
+  const load = (signal: AbortSignal) => space.explain(key, { fields, after, limit: 20, signal });
   const { data, error, refresh } = usePoll(load, POLL_MS, [after]);
   const isSmall = after === undefined && data?.next === null && fields.length === 0;
-  const copies = usePoll((signal) => client.copies(key, { signal }), isSmall ? POLL_MS : COPIES_MS);
+  const copies = usePoll((signal) => space.copies(key, { signal }), isSmall ? POLL_MS : COPIES_MS);
 
   const badges = (label: string, tone: string, ids: readonly string[] | null | undefined) =>
     !!ids?.length &&

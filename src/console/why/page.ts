@@ -15,6 +15,10 @@ const MEMBERS_MS = 3_000;
 export function WhyPage({ params }: PageProps): VNode {
   const { client, rights } = useSession();
   const { data: members, error } = usePoll((signal) => client.members({ signal }), MEMBERS_MS);
+  const { space } = params;
+  const { data: location } = usePoll(async (signal) => (space ? client.spaces.where(space, { signal }) : undefined), MEMBERS_MS);
+  // Only the holders of a named space can be compared.
+  const holders = space ? location && members?.filter(({ node }) => location.holders.some((each) => each.node === node)) : members;
   const place = placeOf(params);
   const prefix = params['prefix'] ?? rights.prefixes?.[0] ?? '';
   const explain = (event: Event): void => {
@@ -31,6 +35,6 @@ export function WhyPage({ params }: PageProps): VNode {
       place
         ? html`<${Explanation} key=${hrefOf('why', params)} place=${place} members=${members ?? []} />`
         : html`<${Conflicts} key=${prefix} prefix=${prefix} />
-            ${members ? html`<${Compare} members=${members} />` : html`<${ErrorNotice} error=${error} />`}`
+            ${holders ? html`<${Compare} members=${holders} />` : html`<${ErrorNotice} error=${error} />`}`
     }`;
 }

@@ -34,7 +34,7 @@ export const idOf = ({ key, fields, type, element }: RecordPlace): string =>
   JSON.stringify([key, fields, type, element === undefined || previewOf(element, 10_000)]);
 
 export function Versions({ record, versions, href, footer, onResolved, children }: VersionsProps): VNode {
-  const { client, canWrite } = useSession();
+  const { space, canWrite } = useSession();
   const { error, on } = useAction();
   const { key, fields, type, element } = record;
   const rivals = versions.filter(({ outcome }) => outcome === 'wins' || outcome === 'loses');
@@ -53,7 +53,7 @@ export function Versions({ record, versions, href, footer, onResolved, children 
       const isNew = seen.some((each) => !first.current?.includes(each));
       if (isNew && !(await confirm({ title, body, action: 'Keep it' }))) return;
       try {
-        await client.resolve(key as string, { fields, type: type as Resolution['type'], element, seen, keep: dot });
+        await space.resolve(key as string, { fields, type: type as Resolution['type'], element, seen, keep: dot });
         onResolved(false);
       } catch (thrown) {
         if ((thrown as { code?: string }).code !== 'ValueChanged') throw thrown;

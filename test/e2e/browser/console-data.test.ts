@@ -7,6 +7,7 @@ import { generateKey } from '../../../src/index.ts';
 import { HearsayProvider } from '../../../src/documents/yjs.ts';
 import { consoleBrowser, hasChromium, openNode } from '../../support/console.ts';
 import { FaultStorage } from '../../support/fault-storage.ts';
+import { openMember } from '../../support/spaces.ts';
 
 const browser = consoleBrowser();
 const hashOf = (params: Record<string, string>): string => `#/data?${new URLSearchParams(params).toString()}`;
@@ -192,5 +193,45 @@ describe.skipIf(!hasChromium)('the Data page', { timeout: 90_000 }, () => {
     await node.register(keyOf(3)).set('last');
     await poll(() => page.locator('pre').textContent()).toBe('last');
     expect(requests).toBeLessThan(100);
+  });
+
+  test('chooses a space by a paged search, and keeps it across links and pages', async () => {
+    const node = await openMember({ key: generateKey(), listen: { port: 0 } });
+    await node.spaces.enable();
+    const odd = '<img src=x>/#%';
+    await Promise.all(
+      [odd, ...Array.from({ length: 25 }, (_, i) => `team:${10 + i}`)].map(async (name) => {
+        await using space = await node.space(name);
+        await space.register('name').set(name);
+      }),
+    );
+    const page = await browser.open(node, { hash: '#/data' });
+    const listed = () => page.getByRole('list', { name: 'Spaces' }).getByRole('link').allTextContents();
+    await press(page, 'Choose space');
+    await poll(async () => (await listed()).slice(0, 3)).toEqual(['Default space', odd, 'team:10']);
+    await answer(page, 'Next');
+    await poll(async () => (await listed())[0]).toBe('team:29');
+    await field(page, 'Space name').fill('<');
+    await poll(listed).toEqual([odd, 'Open by name: <']);
+    await page.getByRole('link', { name: odd }).dispatchEvent('click');
+    await page.getByRole('list', { name: 'Keys' }).getByRole('link').dispatchEvent('click');
+    await poll(() => page.locator('pre').textContent()).toBe(odd);
+    await page.getByRole('link', { name: 'Why this value?' }).dispatchEvent('click');
+    await page.getByRole('region', { name: 'Explanation' }).getByText(odd).waitFor();
+    expect(new URLSearchParams(page.url().split('?')[1]).get('space')).toBe(odd);
+    expect(await page.locator('main img').count()).toBe(0);
+    await page.getByRole('link', { name: 'Cluster' }).dispatchEvent('click');
+    await poll(() => page.locator('main').textContent()).toMatch(/Owns 100% of the slots: (\S+) of \1 in place/);
+
+    const token = await node.issueToken({ user: 'ann', spaces: [{ name: 'team:11', mode: 'read' }] });
+    const reader = await browser.open(node, {
+      token,
+      hash: hashOf({ space: 'team:11', key: 'name' }),
+      expected: /403/,
+    });
+    await poll(() => reader.locator('pre').textContent()).toBe('team:11');
+    expect(await reader.getByRole('button', { name: /New key|Edit|Delete/ }).count()).toBe(0);
+    await go(reader, { space: 'team:12' });
+    await reader.getByText('Your token does not cover this space').waitFor();
   });
 });
