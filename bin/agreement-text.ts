@@ -1,21 +1,18 @@
 /** The lines about agreement in `hearsay status` and `hearsay agreement status`. Empty while agreement is off. */
 import type { AgreementReport, Status } from '../src/client/index.ts';
 import { checkAgreement, TABLE_BYTES_MAX } from '../src/http/diagnosis.ts';
-import { bytesText, namesOf } from './format.ts';
+import { bytesText, namerOf } from './format.ts';
 import { oneLine } from './output.ts';
+import { counted } from './spaces-text.ts';
 
 export const agreementProblemsOf = (status: Status): string[] =>
   checkAgreement(status, oneLine).flatMap(({ text, todo }) => (todo === null ? [] : [`${text} ${todo}`]));
-
-const counted = (count: number, what: string): string =>
-  `${count.toLocaleString('en-US')} ${what}${count === 1 ? '' : 's'}`;
 
 /** Returns labels and their texts. */
 export function agreementFacts({ agreement, members, state: nodeState }: Status): (readonly [string, string])[] {
   if (agreement === undefined) return [];
   const { state, leader, voters, trustDisks, revision, bytes } = agreement;
-  const names = namesOf(members);
-  const nameOf = (node: string): string => oneLine(names.get(node) ?? node.slice(0, 8));
+  const nameOf = namerOf(members);
   // A directory has no leader and no connections.
   const isSaved = nodeState === 'read-only';
   const leading = isSaved ? 'on' : `${state}, ${leader === null ? 'no leader' : `led by ${nameOf(leader)}`}`;

@@ -153,5 +153,11 @@ export function parseLevel(text: string): string {
   throw new InvalidArgumentError('It must be one, two, three, quorum, all, or a positive whole number.');
 }
 
+/** An empty name usually comes from an unset shell variable, and must not mean the default space. */
+export function parseSpace(text: string): string {
+  if (text !== '') return text;
+  throw new InvalidArgumentError('It must be the name of a space.');
+}
+
 /** Collects the values of a repeatable option. */
 export const collect = (value: string, before: readonly string[] = []): readonly string[] => [...before, value];

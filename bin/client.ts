@@ -38,8 +38,8 @@ function tokenOf(file: string | undefined, env = process.env): string | undefine
   return text === undefined || text.trim() === '' ? undefined : text.trim();
 }
 
-/** A stream has its own connection, so that it does not hold up the other requests of a command in the shell. */
-const STREAM = /\/v1\/(watch|verify|backup|export|agreement\/(watch|wait))$/;
+/** A stream or a long wait has its own connection, so that it does not hold up the other requests of a command in the shell. */
+const STREAM = /\/v1\/(spaces\/[^/]+\/)?(watch|verify|backup|export|leave|agreement\/(watch|wait))$/;
 
 const overNodeHttp: Fetch = (target, { method, headers, body, signal }) => {
   const url = new URL(target);

@@ -88,6 +88,7 @@ export const HINTS: Readonly<Record<string, string>> = {
   OutcomeUnknown: 'Read the key or list the queue before you repeat the command.',
   AgreementConflict: 'See: hearsay agreement recover --help',
   AgreementFull: 'Delete agreed keys or jobs. See: hearsay agreement status',
+  SpaceUnavailable: 'Run "hearsay placement" to see which members are unreachable.',
   DirectoryNotWritable: 'Choose another directory with --dir, or change its permissions.',
 };
 

@@ -1,5 +1,6 @@
 /** Compact, human-readable formats for numbers, durations and node names. */
 import type { Member } from '../src/client/index.ts';
+import { oneLine } from './output.ts';
 
 const UNITS = ['B', 'kB', 'MB', 'GB', 'TB', 'PB'];
 
@@ -16,6 +17,12 @@ export function namesOf(members: readonly Pick<Member, 'node' | 'name'>[]): Read
   const all = members.map(({ name }) => name);
   const shared = new Set(all.filter((name, i) => all.indexOf(name) !== i));
   return new Map(members.map(({ node, name }) => [node, shared.has(name) ? `${name} ${node.slice(0, 8)}` : name]));
+}
+
+/** Returns a function that gives the printable name of a node, or the start of its id if it is unknown. */
+export function namerOf(members: readonly Pick<Member, 'node' | 'name'>[]): (node: string) => string {
+  const names = namesOf(members);
+  return (node) => oneLine(names.get(node) ?? node.slice(0, 8));
 }
 
 /** `950`, `12.3k`, `4.5M`. */

@@ -13,6 +13,7 @@ import { defineData } from './definitions/data.ts';
 import { defineLook } from './definitions/monitor.ts';
 import { defineNode } from './definitions/node.ts';
 import { defineShell } from './definitions/shell.ts';
+import { defineSpaces } from './definitions/spaces.ts';
 import { defineWhy } from './definitions/inspect.ts';
 import { jsonError } from './failure.ts';
 
@@ -28,6 +29,8 @@ Exit codes:
   7  the request may or may not have been executed
   8  a lock or a claim was lost`;
 
+const NO_SPACE = 'this command does not apply to one space, so it takes no --space\n';
+
 /** With `isJson`, errors are printed as JSON. */
 export function createProgram(version: string, isJson = false): Command {
   const program = new Command('hearsay')
@@ -39,8 +42,10 @@ export function createProgram(version: string, isJson = false): Command {
     .enablePositionalOptions()
     .showHelpAfterError(isJson ? false : '(add --help for usage)')
     .configureOutput({
-      outputError: (text, write) =>
-        write(isJson ? jsonError('Usage', text.replace(/^error: /, '').trim()) : harmless(text)),
+      outputError: (given, write) => {
+        const text = given.replace(/unknown option '--space(=.*)?'\n.*/s, NO_SPACE);
+        write(isJson ? jsonError('Usage', text.replace(/^error: /, '').trim()) : harmless(text));
+      },
     })
     .addHelpText(
       'after',
@@ -61,6 +66,7 @@ export function createProgram(version: string, isJson = false): Command {
   defineWhy(program);
   program.commandsGroup('Managing the cluster:');
   defineCluster(program);
+  defineSpaces(program);
   program.commandsGroup('Maintenance:');
   defineCare(program);
   return program;

@@ -6,13 +6,18 @@
  *     const status = await source.client.status();
  */
 import { setImmediate } from 'node:timers/promises';
-import { Client, type Fetch, type Query, type SendOptions } from '../src/client/index.ts';
+import { Client, type Fetch, type Query, type RemoteSpace, type SendOptions } from '../src/client/index.ts';
 import { connect, type NodeAddress } from './client.ts';
+import { jsonText } from './controls.ts';
+import { EXIT, Failure } from './failure.ts';
+import { shellWord } from './format.ts';
 import { shellSession } from './shell/session.ts';
 
 export interface SourceOptions extends NodeAddress {
   /** Read this data directory instead of contacting a node. */
   readonly dir?: string;
+  /** Absent or empty for the default space. */
+  readonly space?: string | undefined;
 }
 
 /** Options of a command that queries a node or a directory. */
@@ -22,7 +27,9 @@ export interface NodeOptions extends SourceOptions {
 
 export interface Source extends AsyncDisposable {
   readonly client: Client;
-  /** Sends a request and returns the response's JSON, with tagged values left undecoded. */
+  /** The data of the chosen space. */
+  readonly data: RemoteSpace;
+  /** Sends a request to the chosen space, and returns the response's JSON, with tagged values left undecoded. */
   ask<Answer extends object>(
     method: string,
     path: string,
@@ -32,10 +39,10 @@ export interface Source extends AsyncDisposable {
   ): Promise<Answer>;
 }
 
-export async function sourceOf({ dir, ...node }: SourceOptions): Promise<Source> {
-  if (dir === undefined) return sourceOver(connect(node), async () => {});
+export async function sourceOf({ dir, space, ...node }: SourceOptions): Promise<Source> {
+  if (dir === undefined) return sourceOver(connect(node), space, async () => {});
   const opened = shellSession()?.opened;
-  if (opened?.dir === dir) return sourceOver(opened.client, async () => {});
+  if (opened?.dir === dir) return sourceOver(opened.client, space, async () => {});
   // Imported lazily, so that a command that queries a node does not wait for the database to load.
   const { openReadOnly } = await import('../src/index.ts');
   const store = await openReadOnly({ dir });
@@ -47,19 +54,36 @@ export async function sourceOf({ dir, ...node }: SourceOptions): Promise<Source>
     signal.throwIfAborted();
     return store.fetch(url, { ...init, signal });
   };
-  return sourceOver(new Client('http://directory', { fetch }), () => store.close());
+  return sourceOver(new Client('http://directory', { fetch }), space, () => store.close());
 }
 
-function sourceOver(client: Client, close: () => Promise<void>): Source {
+/** For commands about one node's own copy. Throws if the node would forward their requests to another member. */
+export async function checkHolder({ client }: Source, space: string | undefined): Promise<void> {
+  if (!space) return;
+  const { node, name, state, role } = await client.status();
+  if (state === 'read-only' || role === 'leaf') return;
+  const own = (await client.spaces.where(space)).holders.find((holder) => holder.node === node);
+  if (own?.state === 'ready' || own?.state === 'draining') return;
+  throw new Failure(EXIT.failed, 'NotFound', `${name} does not hold the space ${jsonText(space)}.`, {
+    hint: `Use a member that does. See: hearsay spaces where ${shellWord(space)}`,
+  });
+}
+
+export const dataOf = (client: Client, space: string | undefined): RemoteSpace =>
+  space ? client.space(space) : client;
+
+function sourceOver(client: Client, space: string | undefined, close: () => Promise<void>): Source {
+  const data = dataOf(client, space);
   return {
     client,
+    data,
     ask: async <Answer extends object>(
       method: string,
       path: string,
       query?: Query,
       body?: unknown,
       further?: SendOptions,
-    ) => (await client.request<Answer>(method, path, { query, body, ...further })).json,
+    ) => (await data.request<Answer>(method, path, { query, body, ...further })).json,
     [Symbol.asyncDispose]: close,
   };
 }

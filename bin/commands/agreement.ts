@@ -1,12 +1,10 @@
 /** `hearsay agreement`: turns agreement on, shows its status, changes the voters, and recovers from a lost majority. */
-import { createInterface } from 'node:readline';
 import type { AgreementReport, Client, Member } from '../../src/client/index.ts';
 import { agreementFacts, agreementProblemsOf } from '../agreement-text.ts';
 import { connect } from '../client.ts';
-import { EXIT, Failure, usageFailure } from '../failure.ts';
+import { confirm } from '../confirm.ts';
 import { namesOf, secondsText } from '../format.ts';
 import { note, oneLine, paint, print, printJson, table } from '../output.ts';
-import { shellSession } from '../shell/session.ts';
 import { type NodeOptions, sourceOf } from '../source.ts';
 import { memberOf } from './cluster.ts';
 import { DEPTH_HEAD, depthRow } from './queue.ts';
@@ -79,21 +77,8 @@ export async function recover({ json, yes, above, ...options }: RecoverOptions):
     if (state === 'available')
       note('Agreement is working. To replace a voter without these losses, use: hearsay agreement voters');
   }
-  if (!yes) await confirm();
+  if (!yes) await confirm('Recovery', 'recover');
   await tell(await client.agreement.recover({ absent, voters, above }), client, 'Agreement has recovered.', json);
-}
-
-async function confirm(): Promise<void> {
-  // In the shell, standard input holds the next commands.
-  if (process.stdin.isTTY !== true || shellSession() !== undefined)
-    throw usageFailure('Recovery needs confirmation. Nothing was changed.', 'To confirm, add --yes.');
-  const lines = createInterface({ input: process.stdin, output: process.stderr });
-  const typed = await new Promise<string>((resolve) => {
-    lines.once('close', () => resolve(''));
-    lines.question('Type "recover" to continue: ', resolve);
-  });
-  lines.close();
-  if (typed.trim() !== 'recover') throw new Failure(EXIT.failed, 'Cancelled', 'Cancelled. Nothing was changed.');
 }
 
 export async function status({ json, ...options }: NodeOptions): Promise<void> {

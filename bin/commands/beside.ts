@@ -29,8 +29,9 @@ const CHANGES: Readonly<Record<string, (place: string) => string>> = {
   list: (place) => `hearsay list push ${place} VALUE`,
 };
 
-const placeText = (key: string, way: readonly string[]): string =>
-  [key, ...way.flatMap((field) => ['--field', field])].map(shellWord).join(' ');
+/** Includes the space, so that a suggested command changes the same key. */
+const placeText = (key: string, way: readonly string[], { space }: PlaceOptions): string =>
+  [key, ...way.flatMap((field) => ['--field', field]), ...(space ? ['--space', space] : [])].map(shellWord).join(' ');
 
 /** Returns each map on the path to `fields`, and the target itself, with the type that the write changes there. */
 const waysTo = (fields: readonly string[], type: string): { way: readonly string[]; expected: string }[] => [
@@ -47,7 +48,7 @@ export async function refuseMixing(key: string, type: string, options: PlaceOpti
     const other = expected === 'map' ? 'list' : 'map';
     const types = await typesAt(key, way, options).catch((): string[] => []);
     if (!types.includes(other) || types.includes(expected)) continue;
-    const place = placeText(key, way);
+    const place = placeText(key, way, options);
     const lacks = other === 'list' ? 'named fields' : 'list items';
     const hint = `Use another key, or change the ${other} with: ${CHANGES[other]?.(place)}`;
     throw new Failure(EXIT.failed, 'TypeMismatch', `${place} is a ${other}, which has no ${lacks}.`, { hint });
@@ -69,7 +70,7 @@ export function besides(key: string, type: string, options: PlaceOptions, value?
   return async () => {
     for (const { way, expected, types } of await Promise.all(looks)) {
       for (const other of types.filter((each) => each !== expected)) {
-        const place = placeText(key, way);
+        const place = placeText(key, way, options);
         const meant = await meantBy({ key, way, place, type: expected, other, value }, options).catch(() => undefined);
         const advice = meant ?? adviceOn(other, place);
         note(

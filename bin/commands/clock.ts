@@ -3,7 +3,7 @@ import type { ActorReport, ClockAnswer } from '../../src/client/index.ts';
 import { EXIT } from '../failure.ts';
 import { note, print, printJson } from '../output.ts';
 import { itemsOf, type PageOptions, rowsText, writerText } from '../records.ts';
-import { type Source, sourceOf, type NodeOptions } from '../source.ts';
+import { checkHolder, type Source, sourceOf, type NodeOptions } from '../source.ts';
 
 export interface ClockOptions extends NodeOptions, PageOptions {
   /** The URL of another node. */
@@ -20,6 +20,7 @@ export async function clock({ json, diff, ...options }: ClockOptions): Promise<v
   if (diff !== undefined) {
     const { dir: _, ...node } = options;
     await using other = await sourceOf({ ...node, url: diff });
+    for (const each of [source, other]) await checkHolder(each, options.space);
     return await difference(source, other, json === true);
   }
   let last: ClockAnswer | undefined;

@@ -1,7 +1,8 @@
-/** The cluster commands: listing, inviting and removing members, leaving, and managing keys and tokens. */
+/** The cluster commands: listing, inviting and removing members, and managing keys and tokens. */
 import { type Client, ClientError, type ListedToken, type Member, type Status } from '../../src/client/index.ts';
 import { generateKey, type Invitation, loadKey, saveKey, type SpaceRight } from '../../src/index.ts';
 import { connect, type NodeAddress, parseNodeUrl } from '../client.ts';
+import { confirm } from '../confirm.ts';
 import { inviteLine, keyFileOf } from '../credentials.ts';
 import { EXIT, Failure, usageFailure } from '../failure.ts';
 import { lagText, membershipText, phiText, secondsText } from '../format.ts';
@@ -9,6 +10,7 @@ import { isTerminal, note, oneLine, print, printJson, table } from '../output.ts
 import { isLoopbackHost, ownCommand } from '../platform.ts';
 import { appUrlOf, inviteUrl, qrLines } from '../qr.ts';
 import { sourceOf, type NodeOptions } from '../source.ts';
+import { counted } from '../spaces-text.ts';
 import { tellOfWildcards } from '../wildcards.ts';
 
 export async function members({ json, ...options }: NodeOptions): Promise<void> {
@@ -140,45 +142,32 @@ function keyIn(dir: string): ReturnType<typeof loadKey> {
   }
 }
 
-// ---------------------------------------------------------------- leaving and removing
-
-export interface LeaveOptions extends NodeOptions {
-  /** ms */
-  readonly timeout?: number;
-}
-
-export async function leave({ json, timeout, ...options }: LeaveOptions): Promise<void> {
-  const client = connect(options);
-  const others = (await client.members()).filter(({ isSelf, isCurrent }) => isCurrent && !isSelf);
-  if (others.length === 0) {
-    throw new Failure(
-      EXIT.failed,
-      'LeaveFailed',
-      'This node is the only member, so no other node can take over its data.',
-      {
-        hint: 'Stop the node instead. Its directory holds the only copy of the data.',
-      },
-    );
-  }
-  const answer = await client.leave({ timeoutMs: timeout });
-  if (json) return printJson(answer);
-  note(
-    'The node has left the cluster and is exiting. Its data stays in its directory. It rejoins if you start it again.',
-  );
-}
+// ---------------------------------------------------------------- removing
 
 export interface RemoveOptions extends NodeOptions {
   readonly force?: boolean;
+  readonly yes?: boolean;
 }
 
-export async function removeMember(given: string, { json, force, ...options }: RemoveOptions): Promise<void> {
+export async function removeMember(given: string, { json, force, yes, ...options }: RemoveOptions): Promise<void> {
   const client = connect(options);
-  const { node, name } = memberOf(await client.members(), given);
+  const status = await client.status();
+  const { node, name, isSelf } = memberOf(status.members, given);
+  const alone = status.spaces?.members.find((member) => member.node === node)?.alone ?? 0;
+  if (alone > 0 && !isSelf) {
+    if (!json)
+      note(
+        `No other reachable member holds ${counted(alone, 'slot')} of ${oneLine(name)}. Unless another holder returns, removing it loses all spaces in them.\n` +
+          'To keep them, start it and run "hearsay leave" there.',
+      );
+    if (!yes) await confirm('Removing the last reachable holder of slots', 'remove');
+  }
   const answer = await client.removeMember(node, { isForced: force });
   if (json) return printJson(answer);
   note(
     `Removed ${oneLine(name)} (${node}). Writes that only it had are lost to the cluster unless it starts with --rejoin.`,
   );
+  if (status.spaces !== undefined) note('Other members now take over its slots. See: hearsay placement --wait');
 }
 
 /** The minimum length of an id prefix. */

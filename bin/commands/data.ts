@@ -16,6 +16,7 @@ import { tellOfWildcards, wildcardHint } from '../wildcards.ts';
 interface AskingOptions {
   readonly w?: string;
   readonly r?: string;
+  readonly sloppy?: boolean;
   /** ms */
   readonly timeout?: number;
   /** The file that holds the session token. */
@@ -65,11 +66,12 @@ interface Listed {
 
 export const pathOf = (key: string): string => `/v1/keys/${keySegment(key)}`;
 
-export const placeQuery = ({ field, type, w, r, timeout }: PlaceOptions, typeDefault?: string): Query => ({
+export const placeQuery = ({ field, type, w, r, sloppy, timeout }: PlaceOptions, typeDefault?: string): Query => ({
   type: type ?? typeDefault,
   field,
   w,
   r,
+  sloppy,
   timeoutMs: timeout,
 });
 
@@ -81,10 +83,12 @@ export async function ask<Answer extends object>(
   query: Query,
   body?: unknown,
 ): Promise<Answer> {
-  const file = new SessionFile(session);
+  if (options.sloppy && !options.space)
+    throw usageFailure('--sloppy needs --space.', 'Every member holds the default space.');
+  const file = new SessionFile(session, options.space);
   await using source = await sourceOf(options);
   try {
-    const { json, headers } = await source.client.request<Answer>(method, pathOf(key), {
+    const { json, headers } = await source.data.request<Answer>(method, pathOf(key), {
       query,
       body,
       headers: file.headers(),

@@ -11,7 +11,7 @@ import { EXIT } from '../failure.ts';
 import { note, oneLine, print, printJson } from '../output.ts';
 import { Progress } from '../progress.ts';
 import { itemsOf, placeText, rowsText, timeText, valueText, writerText } from '../records.ts';
-import { type Source, sourceOf, type NodeOptions } from '../source.ts';
+import { checkHolder, type Source, sourceOf, type NodeOptions } from '../source.ts';
 
 export interface DiffOptions extends Omit<NodeOptions, 'url' | 'dir'> {
   readonly deep?: boolean;
@@ -43,6 +43,7 @@ export async function diff(
 ): Promise<void> {
   await using firstSource = await sourceAt(firstUrl, options);
   await using secondSource = await sourceAt(secondUrl, options);
+  for (const source of [firstSource, secondSource]) await checkHolder(source, options.space);
   const isJson = json === true;
   const [first, second] = await namedSides(firstSource, secondSource);
   process.exitCode = deep
@@ -73,7 +74,7 @@ async function compareByClocks(
   first: Side,
   second: Side,
   isJson: boolean,
-  { limit = LIMIT_DEFAULT, all }: DiffOptions,
+  { limit = LIMIT_DEFAULT, all, space }: DiffOptions,
 ): Promise<number> {
   const [a, b] = await Promise.all([first, second].map(clockOf));
   const page = { limit, all };
@@ -107,7 +108,9 @@ async function compareByClocks(
     }
   }
   for (const line of rowsText(HEAD, rows)) await print(line);
-  return summarize(first, second, totals, records.size, await contentsOf(first, second));
+  const contents =
+    totals.first + totals.second > 0 ? 'unknown' : await (space ? digestedContentsOf : contentsOf)(first, second);
+  return summarize(first, second, totals, records.size, contents);
 }
 
 const HEAD = ['WHERE', 'TYPE', 'ONLY ON', 'WHAT', 'BY', 'WRITTEN'];
@@ -134,6 +137,16 @@ async function contentsOf(first: Side, second: Side): Promise<Contents> {
   if (a.fingerprint === b.fingerprint) return 'equal';
   return a.role === 'leaf' || b.role === 'leaf' ? 'a part' : 'lost';
 }
+
+/** The status has the fingerprint of the default space only, so a named space is read. */
+async function digestedContentsOf(first: Side, second: Side): Promise<Contents> {
+  const [a, b] = await Promise.all([bucketsOf(first), bucketsOf(second)]);
+  if (a.buckets.join() === b.buckets.join()) return 'equal';
+  return new Set([a.before, a.after, b.before, b.after]).size > 1 ? 'unknown' : 'lost';
+}
+
+const bucketsOf = ({ source }: Side): Promise<BucketDigests> =>
+  source.ask<BucketDigests>('POST', '/v1/digests', {}, {}, { waitMs: DEEP_WAIT_MS });
 
 const CONTENTS: Readonly<Record<Contents, string>> = {
   equal: 'are equal.',
@@ -171,11 +184,7 @@ function summarize(
 // ---------------------------------------------------------------- by contents
 
 async function compareDeeply(first: Side, second: Side, isJson: boolean): Promise<number> {
-  const [a, b] = (await Promise.all(
-    [first, second].map(({ source }) =>
-      source.ask<BucketDigests>('POST', '/v1/digests', {}, {}, { waitMs: DEEP_WAIT_MS }),
-    ),
-  )) as [BucketDigests, BucketDigests];
+  const [a, b] = await Promise.all([bucketsOf(first), bucketsOf(second)]);
   if (new Set([a.before, a.after, b.before, b.after]).size > 1)
     note('The clocks differ or writes are in progress, so writes that have not replicated yet appear as differences.');
   const buckets = a.buckets.flatMap((digest, i) => (digest === b.buckets[i] ? [] : [i]));

@@ -61,6 +61,7 @@ export async function doctor({ json, dir, lan, ...options }: DoctorOptions, vers
     ['clocks', () => diagnosed('clocks')],
     ['members', () => checkMembers(status, diagnosed('members'))],
     ['agreement', () => diagnosed('agreement')],
+    ['spaces', () => diagnosed('spaces')],
     ['multicast', () => (isLanWanted ? checkMulticast() : [noLan])],
     ['LAN', () => (hasDiscovery ? diagnosed('LAN') : isLanWanted ? checkLan() : [noLan])],
   ];

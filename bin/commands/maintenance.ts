@@ -4,17 +4,18 @@ import { open, realpath, rename, rm, stat, writeFile } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
-import { backupSince, compact, type Lost, restore } from '../../src/index.ts';
-import type { VerifyFinding, VerifyProgress, VerifyReport } from '../../src/client/index.ts';
+import { backupSince, compact, type Lost, restore, type RestoredSpaces } from '../../src/index.ts';
+import type { Client, VerifyFinding, VerifyProgress, VerifyReport } from '../../src/client/index.ts';
 import { tableText } from '../agreement-text.ts';
 import { asciiJson, harmlessJson, jsonText } from '../controls.ts';
-import { EXIT, Failure } from '../failure.ts';
+import { EXIT, Failure, usageFailure } from '../failure.ts';
 import { bytesText, sentence } from '../format.ts';
 import { Sheet, type SheetItem } from '../import/sheet.ts';
 import { isTerminal, note, oneLine, print, printJson, valueCell } from '../output.ts';
 import { isRecoded, ownCommand } from '../platform.ts';
 import { Progress } from '../progress.ts';
-import { sourceOf, type NodeOptions } from '../source.ts';
+import { checkHolder, sourceOf, type NodeOptions } from '../source.ts';
+import { counted } from '../spaces-text.ts';
 import { syncDirectory } from '../sync-directory.ts';
 import { textLines } from '../text.ts';
 import { tellOfWildcards } from '../wildcards.ts';
@@ -33,12 +34,13 @@ const FINDINGS_SHOWN = 50;
 
 export async function verify({ json, repair = false, ...options }: VerifyOptions): Promise<void> {
   await using source = await sourceOf(options);
+  await checkHolder(source, options.space);
   let before: VerifyReport | undefined;
   let report: VerifyReport | undefined;
   {
     using progress = new Progress('verify', 'records');
     // A repair waits for other members and sends no events in the meantime.
-    const events = await source.client.events('POST', '/v1/verify', { body: { repair }, waitMs: 120_000 });
+    const events = await source.data.events('POST', '/v1/verify', { body: { repair }, waitMs: 120_000 });
     for await (const { event, data } of events) {
       if (event === 'progress') progress.show((data as unknown as VerifyProgress).records);
       if (event === 'repaired') before = data as unknown as VerifyReport;
@@ -81,7 +83,7 @@ const findingsText = ({ counts }: VerifyReport): string => {
 
 function* findingLines({ findings, counts }: VerifyReport): Generator<string> {
   for (const finding of findings.slice(0, FINDINGS_SHOWN))
-    yield `${placeText(finding)}: ${finding.means} [${finding.what}]`;
+    yield `${finding.space === undefined ? '' : `space ${jsonText(finding.space)}: `}${placeText(finding)}: ${finding.means} [${finding.what}]`;
   const all = Object.values(counts).reduce((sum, each) => sum + each, 0);
   if (all > FINDINGS_SHOWN) yield `… and ${count(all - FINDINGS_SHOWN)} more`;
 }
@@ -95,8 +97,8 @@ function placeText({ key, fields = [], type, element, about, bytes, dot }: Verif
   return `${type ?? ''} ${way}${element === undefined ? '' : ` ${valueCell(element as never)}`}${event}`;
 }
 
-const summary = ({ isGood, records, dots, ghosts, bytes, fingerprint }: VerifyReport): string =>
-  `${isGood ? 'No problems found' : 'Corruption found'}: ${count(records)} records (${bytesText(bytes)}), ${count(dots)} events, ` +
+const summary = ({ isGood, records, dots, ghosts, bytes, spaces, fingerprint }: VerifyReport): string =>
+  `${isGood ? 'No problems found' : 'Corruption found'}: ${count(records)} records (${bytesText(bytes)})${spaces === undefined ? '' : ` with ${counted(spaces, 'space')}`}, ${count(dots)} events, ` +
   `${count(ghosts)} of them tombstones; fingerprint ${fingerprint}`;
 
 // ---------------------------------------------------------------- backup and restore
@@ -104,9 +106,12 @@ const summary = ({ isGood, records, dots, ghosts, bytes, fingerprint }: VerifyRe
 export interface BackupOptions extends NodeOptions {
   readonly dir?: string;
   readonly since?: string;
+  readonly cluster?: boolean;
 }
 
-export async function backup(file: string, { json, since, ...options }: BackupOptions): Promise<void> {
+export async function backup(file: string, { json, since, cluster, ...options }: BackupOptions): Promise<void> {
+  if (cluster && options.space)
+    throw usageFailure('--cluster cannot be used with a space.', 'Omit --space, and unset HEARSAY_SPACE.');
   const target = file === '-' ? file : await targetOf(file);
   const body = since === undefined ? {} : { since: await backupSince(since) };
   if (since !== undefined && (await realpath(since)) === target)
@@ -114,28 +119,39 @@ export async function backup(file: string, { json, since, ...options }: BackupOp
       hint: 'Choose another file name. A restore needs both the earlier backup and the new one.',
     });
   await using source = await sourceOf(options);
-  const chunks = await source.client.backup(body);
+  if (!cluster && !options.space && !json) await tellOfLackingSlots(source.client);
+  const chunks = await source.data.backup({ ...body, cluster });
   let bytes = 0;
   using progress = new Progress('backup', '', { textOf: bytesText });
-  const counted = Readable.from(
+  const stream = Readable.from(
     counting(chunks, (length) => {
       bytes += length;
       progress.show(bytes);
     }),
   );
-  if (file === '-') return await pipeline(counted, process.stdout, { end: false });
+  if (file === '-') return await pipeline(stream, process.stdout, { end: false });
   await whole(target, async (part) => {
-    await pipeline(counted, createWriteStream(part));
+    await pipeline(stream, createWriteStream(part));
     // Check the start and the end of the file, to detect a truncated response.
     await backupSince(part);
   });
   progress.end();
   if (json) return await printJson({ file, bytes, since: since ?? null });
   note(`${file}: ${bytesText(bytes)}${since === undefined ? '' : `, changes since ${since}`}`);
+  if (options.space) return note(`It has only the space ${jsonText(options.space)}.`);
   // An older node has no such route.
   const agreement = await source.client.agreement.status().catch(() => undefined);
   if (agreement === undefined || agreement.state === 'off') return;
   note(`It has this node's view of agreement (${tableText(agreement)}), but no voting state.`);
+}
+
+async function tellOfLackingSlots(client: Client): Promise<void> {
+  const { node, spaces } = await client.status();
+  const own = spaces?.members.find((member) => member.node === node);
+  if (spaces === undefined || own === undefined || own.ready + own.draining === spaces.slots) return;
+  note(
+    `This node holds ${count(own.ready + own.draining)} of ${count(spaces.slots)} slots, so the backup lacks the spaces in the others. For all spaces, add --cluster.`,
+  );
 }
 
 async function* counting(chunks: AsyncIterable<Uint8Array>, add: (bytes: number) => void): AsyncGenerator<Uint8Array> {
@@ -184,15 +200,20 @@ function systemFailure(file: string, error: unknown): unknown {
 export interface RestoreOptions {
   readonly dir: string;
   readonly keepId?: boolean;
+  readonly part?: readonly [i: number, n: number];
   readonly json?: boolean;
 }
 
-export async function restoreFiles(files: readonly string[], { dir, keepId, json }: RestoreOptions): Promise<void> {
+export async function restoreFiles(
+  files: readonly string[],
+  { dir, keepId, part, json }: RestoreOptions,
+): Promise<void> {
   using progress = new Progress('restore', '', { textOf: bytesText });
   const restored = await restore({
     dir,
     files,
     keepId,
+    part,
     onProgress: ({ bytes, bytesTotal }) => progress.show(bytes, bytesTotal),
   });
   progress.end();
@@ -207,10 +228,20 @@ export async function restoreFiles(files: readonly string[], { dir, keepId, json
   note(
     `Start it with: ${start} --dir ${dir} --join URL\nAdd --key-file FILE if the cluster has a key. The node catches up with another member before it sends anything. If all other members are permanently gone, add --alone.`,
   );
+  if (restored.spaces !== undefined) tellOfSpaces(restored.spaces);
   if (restored.hasAgreementView !== true) return;
   note(
     'It has a view of agreed keys, leases and queues, but no vote. To make it a voter: hearsay agreement voters\nIf most voters are permanently gone: hearsay agreement recover',
   );
+}
+
+function tellOfSpaces({ count: spaceCount, copies, missingSlots }: RestoredSpaces): void {
+  const enable = `hearsay spaces enable${copies === null ? '' : ` --copies ${copies}`}`;
+  note(
+    `It has ${counted(spaceCount, 'space')} to hand over to the cluster that it joins. If all old members are gone, remove them and run: ${enable}`,
+  );
+  if (missingSlots.length > 0)
+    note(`The backup lacks the spaces of ${counted(missingSlots.length, 'slot')}, which other members held.`);
 }
 
 // ---------------------------------------------------------------- export
@@ -224,7 +255,7 @@ export interface ExportOptions extends NodeOptions {
 export async function exportValues(prefix: string, { out, json, format, ...options }: ExportOptions): Promise<void> {
   const target = out === undefined ? out : await targetOf(out);
   await using source = await sourceOf(options);
-  const chunks = await source.client.export(prefix);
+  const chunks = await source.data.export(prefix);
   if (format === 'csv') return await exportCsv(chunks, prefix, target, { out, json });
   // The name cannot choose the format: CSV leaves data out, and existing scripts expect JSON Lines under any name.
   if (format === undefined && json !== true && /\.csv$/i.test(out ?? ''))

@@ -7,12 +7,12 @@ import { parseNodeUrl } from '../client.ts';
 import { EXIT, usageFailure } from '../failure.ts';
 import { note, oneLine } from '../output.ts';
 import { report } from '../report.ts';
-import { complete, someKeys } from '../shell/complete.ts';
+import { complete, someKeys, someSpaces } from '../shell/complete.ts';
 import { History } from '../shell/history.ts';
 import { type CreateProgram, type Outcome, Runner } from '../shell/runner.ts';
 import { CANCELLED, Terminal } from '../shell/terminal.ts';
 import { isUnfinished, type Line, parseLine } from '../shell/words.ts';
-import { type Source, sourceOf, type SourceOptions } from '../source.ts';
+import { dataOf, type Source, sourceOf, type SourceOptions } from '../source.ts';
 import { textLines } from '../text.ts';
 
 export interface ShellOptions extends SourceOptions {
@@ -36,11 +36,19 @@ export async function shell({ keepGoing = false, ...target }: ShellOptions, crea
 async function converse(runner: Runner, { client }: Source, { url, dir }: SourceOptions): Promise<number> {
   const history = new History();
   const program = runner.program();
-  const terminal = new Terminal(history, (text) => complete(text, program, (prefix) => someKeys(client, prefix)));
-  const prompt = `${oneLine(dir ?? parseNodeUrl(url).host)}> `;
+  const terminal = new Terminal(history, (text) =>
+    complete(
+      text,
+      program,
+      async (prefix, space = runner.space) => someKeys(dataOf(client, space), prefix),
+      (prefix) => someSpaces(client, prefix),
+    ),
+  );
+  const place = oneLine(dir ?? parseNodeUrl(url).host);
   if (dir !== undefined) note('This is a read-only snapshot of the directory. It does not show later writes.');
   note('Type "help" for the commands, Tab to complete, and "exit" or Ctrl-D to leave.');
   for (let begun = ''; ; ) {
+    const prompt = runner.space === '' ? `${place}> ` : `${place} [${oneLine(runner.space)}]> `;
     const typed = await terminal.read(begun === '' ? prompt : '> ');
     if (typed === undefined) return EXIT.ok;
     const text = typed === CANCELLED ? '' : begun + typed;
@@ -105,6 +113,14 @@ async function runLine(runner: Runner, line: Line, exitDefault: number): Promise
   const words = line.words[0] === 'hearsay' ? line.words.slice(1) : line.words;
   const [name, code = String(exitDefault)] = words;
   if (name === undefined) return { exitCode: EXIT.ok };
+  if (name === 'use') {
+    const [, space] = words;
+    // A mistyped line must not send the next commands to the default space.
+    if (words.length > 2 || space === '')
+      return refuse('"use" takes the name of one space, or nothing for the default space.');
+    runner.space = space ?? '';
+    return { exitCode: EXIT.ok };
+  }
   if (name !== 'exit' && name !== 'quit') return runner.run(words);
   const isValid = words.length <= 2 && /^\d+$/.test(code) && Number(code) <= 255;
   return isValid ? { exitCode: Number(code), isExit: true } : refuse('The exit code must be a number from 0 to 255.');

@@ -16,6 +16,7 @@ import { parseNodeUrl } from '../client.ts';
 import { harmless } from '../controls.ts';
 import { type Credentials, credentialsOf, endFounding, inviteLine, keyFileOf } from '../credentials.ts';
 import { EXIT, usageFailure } from '../failure.ts';
+import { shellWord } from '../format.ts';
 import { createLogger, type LogLevel, type Logger } from '../logging.ts';
 import { isTerminal, note, oneLine, paint, print, printJson } from '../output.ts';
 import { isLoopbackHost, ownCommand, reachableHosts, stopSignals, urlOf } from '../platform.ts';
@@ -38,6 +39,8 @@ export interface StartOptions {
   readonly tokenFile?: string;
   /** Leaves only: the prefixes to hold. */
   readonly prefix?: readonly string[];
+  /** Leaves only: the space to hold. */
+  readonly space?: string;
   readonly tlsCert?: string;
   readonly tlsKey?: string;
   readonly cors?: readonly string[];
@@ -46,6 +49,7 @@ export interface StartOptions {
   readonly consolePort?: number;
   readonly qr?: boolean;
   readonly connections?: number;
+  readonly spacesLoaded?: number;
   readonly alone?: boolean;
   readonly rejoin?: boolean;
   readonly pace?: 'lan' | 'wan' | 'fast';
@@ -107,6 +111,8 @@ function settingsOf(given: StartOptions): Settings {
       'Pass the PEM files of both the certificate and its private key.',
     );
   }
+  if (given.space !== undefined && given.role !== 'leaf')
+    throw usageFailure('--space requires --role leaf.', 'A member holds its share of all spaces.');
   if (given.qr === true && given.serve === undefined) throw usageFailure('--qr requires --serve.');
   if (given.consolePort !== undefined && given.console === false) {
     throw usageFailure('--console-port cannot be used with --no-console.');
@@ -156,15 +162,20 @@ function storeOptions(options: Settings, { key, token, isFounding }: Credentials
     token,
     rejoin,
     interests: prefix,
-    listen: {
-      host,
-      port,
-      tls,
-      cors: options.cors,
-      serve: options.serve,
-      connectionsMax: options.connections,
-      console: options.consolePort === undefined ? options.console : { port: options.consolePort },
-    },
+    spaces: options.spacesLoaded === undefined ? undefined : { loadedMax: options.spacesLoaded },
+    space: options.space,
+    listen:
+      options.space !== undefined
+        ? undefined
+        : {
+            host,
+            port,
+            tls,
+            cors: options.cors,
+            serve: options.serve,
+            connectionsMax: options.connections,
+            console: options.consolePort === undefined ? options.console : { port: options.consolePort },
+          },
     join: join.map(peerUrl),
     addresses: address?.map((text) => appUrlOf(peerUrl(text)).slice(0, -1)),
     discovery: options.lan !== true ? 'none' : options.lanPort === undefined ? 'lan' : { port: options.lanPort },
@@ -228,7 +239,9 @@ function tellOfStrangers(store: Store, logger: Logger): void {
 }
 
 const urlsOf = (store: Store, { host, tlsCert }: Settings): string[] =>
-  reachableHosts(host).map((each) => urlOf(each, store.port ?? 0, tlsCert !== undefined));
+  store.port === undefined
+    ? []
+    : reachableHosts(host).map((each) => urlOf(each, store.port ?? 0, tlsCert !== undefined));
 
 /** Returns the console's URL at the node's first address, or null if the console is off. */
 function consoleUrl(store: Store, options: Settings): string | null {
@@ -262,7 +275,7 @@ function introduction(store: Store, options: Settings, { key, isNewKey }: Creden
     version,
     urls: urlsOf(store, options),
     host,
-    port: store.port,
+    port: store.port ?? null,
     node,
     name,
     role,
@@ -284,6 +297,12 @@ async function introduce(store: Store, options: Settings, credentials: Credentia
   const port = store.port ?? 0;
   const isFoundByDefault = port === PORT_DEFAULT && ['127.0.0.1', '0.0.0.0', '::'].includes(options.host);
   const where = isFoundByDefault && options.tlsCert === undefined ? '' : ` --url ${url}`;
+  const served = [
+    ['listening', urlsOf(store, options).join(', ')],
+    ...(options.serve === undefined ? [] : [['app', invitation ?? appUrl(store, options)]]),
+    ...(options.console === false ? [] : [['console', consoleUrl(store, options) ?? '']]),
+    ['try', `${ownCommand().client} set greeting hello${where}`],
+  ];
   const rows = [
     ['node', `${oneLine(name)} (${node})${role === 'leaf' ? ', a leaf' : ''}`],
     ['data', options.dir],
@@ -292,10 +311,12 @@ async function introduce(store: Store, options: Settings, credentials: Credentia
       'cluster',
       cluster ?? (credentials.isFounding ? 'new' : 'none yet: it joins the cluster of the first node it connects to'),
     ],
-    ['listening', urlsOf(store, options).join(', ')],
-    ...(options.serve === undefined ? [] : [['app', invitation ?? appUrl(store, options)]]),
-    ...(options.console === false ? [] : [['console', consoleUrl(store, options) ?? '']]),
-    ['try', `${ownCommand().client} set greeting hello${where}`],
+    ...(options.space === undefined
+      ? served
+      : [
+          ['space', oneLine(options.space)],
+          ['try', `${ownCommand().client} ls --dir ${shellWord(options.dir)}`],
+        ]),
     ...(role === 'leaf' ? [] : [['to join', joinLine(store, options, credentials, url)]]),
   ];
   await print(paint(`hearsay ${version}`, 'bold'));

@@ -10,6 +10,7 @@ import { agreementFacts, agreementProblemsOf } from '../agreement-text.ts';
 import { bytesText, equalText, lagText, membershipText, namesOf, secondsText, trafficText } from '../format.ts';
 import { isTerminal, oneLine, paint, print, printJson, table } from '../output.ts';
 import { sourceOf, type NodeOptions } from '../source.ts';
+import { spacesFacts, spacesProblemLines } from '../spaces-text.ts';
 
 /** The minimum number of rows per table, however small the screen. */
 const ROWS_MIN = 3;
@@ -31,7 +32,12 @@ type StatusWithUsage = Status & { readonly usage?: Usage };
 /** `rows` is the screen height, including one row for the shell's prompt. 0 means unlimited. */
 export function statusLines(status: StatusWithUsage, rows = 0, columns = 80): string[] {
   const { links, members, peers } = status;
-  const problems = [...problemsOf(status), ...clockTroubleOf(status), ...agreementProblemsOf(status)];
+  const problems = [
+    ...problemsOf(status),
+    ...clockTroubleOf(status),
+    ...agreementProblemsOf(status),
+    ...spacesProblemLines(status),
+  ];
   const top = [...problems.map((text) => paint(`! ${text}`, 'red')), ...facts(factsOf(status))];
   const others = othersOf(members);
   const known = new Set(others.map(({ node }) => node));
@@ -94,6 +100,7 @@ function factsOf(status: StatusWithUsage): (readonly [string, string])[] {
       ? []
       : [['peers', summary(links)] as const, ['network', networkText(status)] as const]),
     ...agreementFacts(status),
+    ...spacesFacts(status),
     ...(status.blockedBy.length === 0
       ? []
       : [['deletes', `tombstones are kept until they reach ${blockers(status)}`] as const]),

@@ -1,5 +1,5 @@
 /** `hearsay watch`: prints changes under a prefix as they happen, and resumes after a broken connection. */
-import type { NodeOptions } from '../source.ts';
+import { dataOf, type NodeOptions } from '../source.ts';
 import { toJson, type WatchItem } from '../../src/client/index.ts';
 import { connect } from '../client.ts';
 import { jsonText } from '../controls.ts';
@@ -22,7 +22,7 @@ export async function watch(
   process.once('SIGTERM', () => stopping.abort());
   let left = count;
   if (!json) tellOfWildcards(prefix, 'hearsay watch');
-  const items = connect(options).watch(prefix, {
+  const items = dataOf(connect(options), options.space).watch(prefix, {
     since,
     signal: stopping.signal,
     interrupted: (interruption) => {

@@ -18,7 +18,9 @@ export interface WriteOptions extends PlaceOptions {
 
 interface Written {
   readonly dots: readonly string[];
+  /** A counter's sum. A member that is no holder of the space does not know it. */
   readonly value?: Json;
+  readonly isSloppy?: boolean;
 }
 
 /** The maximum number of concurrent requests. */
@@ -59,7 +61,8 @@ export async function incr(key: string, amount: number, options: PlaceOptions): 
   const tellOthers = besides(key, 'counter', options);
   const query = placeQuery(options, 'counter');
   const answer = await ask<Written>(options, 'POST', key, query, { op: 'add', amount });
-  await (options.json ? printJson(answer) : print(valueText(answer.value ?? null)));
+  if (!options.json && answer.value !== undefined) await print(valueText(answer.value));
+  await tell(options, answer);
   await tellOthers();
 }
 
@@ -150,5 +153,13 @@ async function forEach<Item>(
   }
 }
 
-const tell = ({ json }: PlaceOptions, answer: object): Promise<void> | undefined =>
-  json ? printJson(answer) : undefined;
+/** The commands that have reported a sloppy write, by their options. One command may write thousands of keys. */
+const warned = new WeakSet<PlaceOptions>();
+
+function tell(options: PlaceOptions, answer: Partial<Written>): Promise<void> | undefined {
+  if (options.json) return printJson(answer);
+  if (answer.isSloppy !== true || warned.has(options)) return undefined;
+  warned.add(options);
+  note('The write relies on members that do not hold the space. Reads may miss it until its holders are back.');
+  return undefined;
+}

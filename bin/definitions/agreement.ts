@@ -6,7 +6,7 @@ import type { InitOptions, RecoverOptions } from '../commands/agreement.ts';
 import type { LockOptions } from '../commands/lock.ts';
 import type { QueueOptions } from '../commands/queue.ts';
 import type { NodeOptions } from '../source.ts';
-import { addressCommand, examples, lookCommand, nodeCommand, VALUES } from './common.ts';
+import { addressCommand, examples, lookCommand, nodeCommand, VALUES, withoutSpace } from './common.ts';
 
 const agreed = () => import('../commands/agreed.ts');
 const queue = () => import('../commands/queue.ts');
@@ -41,8 +41,7 @@ export function defineAgreement(program: Command): void {
 }
 
 function defineAgreed(program: Command): void {
-  const keys = program
-    .command('agreed')
+  const keys = withoutSpace(program.command('agreed'))
     .description('Read and write agreed keys, which support compare-and-set.')
     .addHelpText('after', examples('hearsay agreed set name:ann 7 --create', 'hearsay agreed get name:ann'));
 
@@ -89,7 +88,9 @@ code is that of the command. If the lock is lost, the command gets SIGTERM and
 then SIGKILL, and the exit code is 8.`;
 
 function defineLock(program: Command): void {
-  addressCommand(program, 'lock', 'Run a command while holding a lock that spans all machines, like flock.')
+  withoutSpace(
+    addressCommand(program, 'lock', 'Run a command while holding a lock that spans all machines, like flock.'),
+  )
     .usage('[options] <name> -- <command...>')
     .argument('<name>', 'the name of the lock')
     .argument('<command...>', 'the program and its arguments')
@@ -110,8 +111,7 @@ function defineLock(program: Command): void {
 }
 
 function defineQueue(program: Command): void {
-  const queues = program
-    .command('queue')
+  const queues = withoutSpace(program.command('queue'))
     // The long argument lists leave less room than commander needs by default to wrap the descriptions.
     .configureHelp({ minWidthToWrap: 30 })
     .description('Add, claim and finish the jobs of work queues.')

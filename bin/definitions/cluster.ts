@@ -2,7 +2,8 @@
 import type { NodeOptions } from '../source.ts';
 import { type Command, Option } from 'commander';
 import { parseCount, parseDuration, parseTimeout } from '../arguments.ts';
-import type { InviteOptions, IssueOptions, LeaveOptions, RemoveOptions, TokenOptions } from '../commands/cluster.ts';
+import type { InviteOptions, IssueOptions, RemoveOptions, TokenOptions } from '../commands/cluster.ts';
+import type { LeaveOptions } from '../commands/leave.ts';
 import { usageFailure } from '../failure.ts';
 import { examples, lookCommand, nodeCommand } from './common.ts';
 
@@ -40,13 +41,18 @@ export function defineCluster(program: Command): void {
   nodeCommand(memberCommands, 'remove', 'Remove a node that is permanently gone. Writes that only it had are lost.')
     .argument('<node>', 'node id, id prefix or name')
     .option('--force', 'remove it even if it is connected; prefer "hearsay leave" on that node')
+    .option('--yes', 'do not ask for confirmation if it is the last reachable holder of spaces')
     .addHelpText('after', examples('hearsay members remove nas', 'hearsay members remove 3f2a --force'))
     .action(async (node: string, options: RemoveOptions) => (await cluster()).removeMember(node, options));
 
   nodeCommand(program, 'leave', 'Make the node hand its data to the other members, leave the cluster and exit.')
-    .option('--timeout <duration>', 'how long to wait, up to 60m; default: 30s', parseTimeout(60))
+    .option(
+      '--timeout <duration>',
+      'how long to wait, up to 60m, not counting time in which spaces move; default: 30s',
+      parseTimeout(60),
+    )
     .addHelpText('after', examples('hearsay leave', 'hearsay leave --timeout 10m'))
-    .action(async (options: LeaveOptions) => (await cluster()).leave(options));
+    .action(async (options: LeaveOptions) => (await import('../commands/leave.ts')).leave(options));
 
   program
     .command('key')

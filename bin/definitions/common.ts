@@ -2,6 +2,7 @@
 import { type Command, Option } from 'commander';
 import { collect, parseCount, parseLevel, parseTimeout, URL_DEFAULT } from '../arguments.ts';
 import { usageFailure } from '../failure.ts';
+import { shellSession } from '../shell/session.ts';
 
 export const TYPES = [
   'register',
@@ -61,6 +62,29 @@ export function withDir(command: Command): Command {
     });
 }
 
+/** Adds `--space`. An empty HEARSAY_SPACE means the default space. */
+export function withSpace(command: Command): Command {
+  return command
+    .addOption(new Option('--space <space>', 'use this named space instead of the default one').env('HEARSAY_SPACE'))
+    .hook('preAction', (_, acting) => {
+      if (acting.opts()['space'] !== '' || acting.getOptionValueSource('space') !== 'cli') return;
+      // It usually comes from an unset shell variable, and must not mean the default space.
+      throw usageFailure('--space is empty.', 'Pass the name of a space, or omit --space.');
+    });
+}
+
+/** Refuses the command while a space is chosen. Its names would seem to belong to that space, but are shared by all. */
+export function withoutSpace(command: Command): Command {
+  return command.hook('preAction', () => {
+    const session = shellSession();
+    if (!(session === undefined ? process.env['HEARSAY_SPACE'] : session.space)) return;
+    throw usageFailure(
+      'Agreed keys, locks and queues exist only in the default space.',
+      session === undefined ? 'Unset HEARSAY_SPACE for this command.' : 'Type "use" to return to the default space.',
+    );
+  });
+}
+
 /** A command that reads or writes a key, or a field of the map under a key. */
 export function placeCommand(
   parent: Command,
@@ -69,7 +93,7 @@ export function placeCommand(
   types: readonly string[] = [],
   keys = '<key>',
 ): Command {
-  const command = nodeCommand(parent, name, description)
+  const command = withSpace(nodeCommand(parent, name, description))
     .argument(
       keys,
       keys === '<key>'
@@ -102,6 +126,7 @@ export function withW(command: Command): Command {
       'wait until this many members have the write: one, two, three, quorum, all or a number',
       parseLevel,
     )
+    .option('--sloppy', 'with --space: also count members that do not hold the space, and write if no holder is up')
     .option('--timeout <duration>', TIMEOUT, parseTimeout(10))
     .option('--session <file>', SESSION);
 }

@@ -6,7 +6,7 @@ import type { DiffOptions } from '../commands/diff.ts';
 import type { ExplainOptions } from '../commands/explain.ts';
 import type { FindOptions } from '../commands/find.ts';
 import type { PendingOptions } from '../commands/pending.ts';
-import { examples, lookCommand, nodeCommand, TYPES } from './common.ts';
+import { examples, lookCommand, nodeCommand, TYPES, withSpace } from './common.ts';
 
 const COUNT_MAX = 1_000_000_000;
 
@@ -19,7 +19,9 @@ const withCursor = (command: Command, what: string): Command =>
 
 export function defineWhy(program: Command): void {
   withCursor(
-    lookCommand(program, 'explain', "Explain a key's value: each write, which one wins, and which members have it."),
+    withSpace(
+      lookCommand(program, 'explain', "Explain a key's value: each write, which one wins, and which members have it."),
+    ),
     'records',
   )
     .argument('<key>')
@@ -33,7 +35,9 @@ export function defineWhy(program: Command): void {
       (await import('../commands/explain.ts')).explain(key, options),
     );
 
-  nodeCommand(program, 'diff', 'List the records that differ between two nodes, and the events each one lacks.')
+  withSpace(
+    nodeCommand(program, 'diff', 'List the records that differ between two nodes, and the events each one lacks.'),
+  )
     .argument('<url>')
     .argument('<other>', 'two node URLs, or data directories written as ./path or /path')
     .option(
@@ -58,14 +62,16 @@ export function defineWhy(program: Command): void {
     );
 
   withCursor(
-    lookCommand(program, 'pending', 'List the tombstones that the node still keeps, and what each one waits for.'),
+    withSpace(
+      lookCommand(program, 'pending', 'List the tombstones that the node still keeps, and what each one waits for.'),
+    ),
     'deletes',
   )
     .addHelpText('after', examples('hearsay pending', 'hearsay pending --all --json'))
     .action(async (options: PendingOptions) => (await import('../commands/pending.ts')).pending(options));
 
   withCursor(
-    lookCommand(program, 'clock', "Print the node's clock: the events it has seen, by actor and node."),
+    withSpace(lookCommand(program, 'clock', "Print the node's clock: the events it has seen, by actor and node.")),
     'actors',
   )
     .option('--diff <url>', 'print the events that only one of the two nodes has seen; exit code 1 if there are any')
@@ -76,7 +82,7 @@ export function defineWhy(program: Command): void {
     .action(async (options: ClockOptions) => (await import('../commands/clock.ts')).clock(options));
 
   withCursor(
-    lookCommand(program, 'find', 'Find records that have concurrent values, are large, or expire soon.'),
+    withSpace(lookCommand(program, 'find', 'Find records that have concurrent values, are large, or expire soon.')),
     'records',
   )
     .addArgument(new Argument('[what]').choices(['conflicts', 'large', 'expiring']).default('conflicts'))

@@ -1,5 +1,5 @@
 /** Definitions of the maintenance commands. */
-import { type Command, Option } from 'commander';
+import { type Command, InvalidArgumentError, Option } from 'commander';
 import { collect, parseCount } from '../arguments.ts';
 import type {
   BackupOptions,
@@ -10,9 +10,16 @@ import type {
 } from '../commands/maintenance.ts';
 import type { DoctorOptions } from '../commands/doctor.ts';
 import type { ImportOptions } from '../commands/import.ts';
-import { examples, lookCommand, nodeCommand } from './common.ts';
+import { examples, lookCommand, nodeCommand, withSpace } from './common.ts';
 
 const care = () => import('../commands/maintenance.ts');
+
+/** `restore` checks the range. */
+function parsePart(text: string): [number, number] {
+  const [, i, n] = /^(\d+)\/(\d+)$/.exec(text) ?? [];
+  if (n !== undefined) return [Number(i), Number(n)];
+  throw new InvalidArgumentError('It must be two numbers, such as 2/3 for the second of three machines.');
+}
 
 export function defineCare(program: Command): void {
   nodeCommand(program, 'doctor', 'Check this machine, the node and its members for problems, and suggest fixes.')
@@ -23,20 +30,24 @@ export function defineCare(program: Command): void {
       (await import('../commands/doctor.ts')).doctor(options, program.version() ?? ''),
     );
 
-  lookCommand(program, 'verify', 'Read all stored data and report any corruption.')
+  withSpace(lookCommand(program, 'verify', 'Read all stored data and report any corruption.'))
     .option('--repair', 'fetch corrupt records again from other members')
     .addHelpText('after', examples('hearsay verify', 'hearsay verify --repair', 'hearsay verify --dir ./.hearsay'))
     .action(async (options: VerifyOptions) => (await care()).verify(options));
 
-  lookCommand(program, 'backup', "Write a snapshot of the node's data to a file.")
+  withSpace(lookCommand(program, 'backup', "Write a snapshot of the node's data to a file."))
     .argument('<file>', 'the file to write; - is standard output')
     .option('--since <file>', 'write only the changes since this backup')
+    .addOption(
+      new Option('--cluster', "include all spaces of the cluster, not only this node's").conflicts(['since', 'dir']),
+    )
     .addHelpText(
       'after',
       examples(
         'hearsay backup monday.backup',
         'hearsay backup tuesday.backup --since monday.backup',
         'hearsay backup copy.backup --dir ./.hearsay',
+        'hearsay backup all.backup --cluster',
       ),
     )
     .action(async (file: string, options: BackupOptions) => (await care()).backup(file, options));
@@ -47,18 +58,24 @@ export function defineCare(program: Command): void {
     .argument('<files...>', 'a full backup, then its incremental backups in order')
     .requiredOption('--dir <directory>', 'the data directory to create')
     .option('--keep-id', 'keep the id of the node that was backed up; the original must never run again')
+    .addOption(
+      new Option('--part <i/n>', 'restore only the i-th of n shares of the spaces, one per machine')
+        .argParser(parsePart)
+        .conflicts('keepId'),
+    )
     .option('--json', 'print the result as one line of JSON')
     .addHelpText(
       'after',
       examples(
         'hearsay restore monday.backup --dir restored',
         'hearsay restore monday.backup tuesday.backup --dir restored',
+        'hearsay restore all.backup --dir restored --part 1/3',
         'hearsay start --dir restored --join http://nas.lan:7717',
       ),
     )
     .action(async (files: string[], options: RestoreOptions) => (await care()).restoreFiles(files, options));
 
-  lookCommand(program, 'export', 'Print the stored values as JSON Lines or CSV, for other programs.')
+  withSpace(lookCommand(program, 'export', 'Print the stored values as JSON Lines or CSV, for other programs.'))
     .argument('[prefix]', 'export only keys with this prefix; default: all keys', '')
     .option('-o, --out <file>', 'write to this file')
     .addOption(new Option('--format <format>', 'default: jsonl').choices(['jsonl', 'csv']))
@@ -68,7 +85,9 @@ export function defineCare(program: Command): void {
     )
     .action(async (prefix: string, options: ExportOptions) => (await care()).exportValues(prefix, options));
 
-  nodeCommand(program, 'import', 'Write values from CSV, JSON or an export, skipping those that are up to date.')
+  withSpace(
+    nodeCommand(program, 'import', 'Write values from CSV, JSON or an export, skipping those that are up to date.'),
+  )
     .argument('<file>', 'CSV, TSV, JSON, JSON Lines or an export; - is standard input')
     .option('--key <column>', 'the column that identifies a row; default: id or key')
     .option('--prefix <prefix>', 'put this before each key, such as people/')

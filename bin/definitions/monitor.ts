@@ -5,7 +5,7 @@ import { parseCount, parseInterval } from '../arguments.ts';
 import type { ListOptions } from '../commands/data.ts';
 import type { TopOptions } from '../commands/top.ts';
 import type { WatchOptions } from '../commands/watch.ts';
-import { examples, lookCommand, nodeCommand, withPages } from './common.ts';
+import { examples, lookCommand, nodeCommand, withPages, withSpace } from './common.ts';
 
 export function defineLook(program: Command): void {
   lookCommand(program, 'status', 'Show the state of the node, its peers and their replication lag.')
@@ -20,7 +20,10 @@ export function defineLook(program: Command): void {
     .addHelpText('after', examples('hearsay top', 'hearsay top --interval 5s', 'hearsay top --json --count 2'))
     .action(async (options: TopOptions) => (await import('../commands/top.ts')).top(options));
 
-  withPages(lookCommand(program, 'ls', 'List the keys that start with a prefix, with their types and values.'), 'keys')
+  withPages(
+    withSpace(lookCommand(program, 'ls', 'List the keys that start with a prefix, with their types and values.')),
+    'keys',
+  )
     .argument('[prefix]', 'default: all keys', '')
     .option('--keys', 'print only the keys, one per line')
     .option('--sizes', 'print the record count and approximate size of each key instead of its value')
@@ -38,7 +41,7 @@ export function defineLook(program: Command): void {
       (await import('../commands/data.ts')).list(prefix, options),
     );
 
-  nodeCommand(program, 'watch', 'Print changes under a prefix as they happen, until Ctrl-C.')
+  withSpace(nodeCommand(program, 'watch', 'Print changes under a prefix as they happen, until Ctrl-C.'))
     .argument('[prefix]', 'default: all keys', '')
     .option('--since <clock>', 'resume after a clock printed by watch --json; "start" lists all existing values first')
     .option('-n, --count <changes>', 'exit after this many changes', parseCount(1, 1_000_000_000))

@@ -1,6 +1,6 @@
 /** Definitions of `start`, `demo`, `simulate` and `completion`, which need no running node. */
 import { Argument, type Command, Option } from 'commander';
-import { parseCount, PORT_DEFAULT } from '../arguments.ts';
+import { parseCount, parseSpace, PORT_DEFAULT } from '../arguments.ts';
 import type { Shell } from '../commands/completion.ts';
 import type { DemoOptions } from '../commands/demo.ts';
 import type { SimulateOptions } from '../commands/simulate.ts';
@@ -32,6 +32,11 @@ export function defineNode(program: Command): void {
     .option(
       '--prefix <prefixes...>',
       "leaves only: replicate keys with these prefixes; default: the token's prefixes, or all keys",
+    )
+    .addOption(
+      new Option('--space <space>', 'leaves only: replicate this named space; such a leaf does not listen')
+        .argParser(parseSpace)
+        .conflicts(['port', 'host', 'address', 'serve', 'cors', 'tlsCert', 'consolePort', 'connections']),
     )
     .option(
       '--address <urls...>',
@@ -66,6 +71,11 @@ export function defineNode(program: Command): void {
       '--alone',
       'do not wait for other members; use it if this is the last node of the cluster. It still connects to any that are reachable',
     )
+    .option(
+      '--spaces-loaded <count>',
+      'members: the most spaces in memory at once; default: 2000',
+      parseCount(1, 1_000_000),
+    )
     .option('--rejoin', 'rejoin under a new id after this node was removed')
     .option('--lan-port <port>', 'UDP port for LAN discovery; default: 5353', parseCount(1, 65_535))
     .addOption(
@@ -94,6 +104,7 @@ export function defineNode(program: Command): void {
         'hearsay start --dir ./.hearsay-7718 --port 7718 --join http://127.0.0.1:7717',
         'hearsay start --host 0.0.0.0 --key-file ./key --join http://nas.lan:7717',
         'hearsay start --role leaf --token-file ./token --join http://nas.lan:7717',
+        'hearsay start --role leaf --space team:7 --token-file ./token --join http://nas.lan:7717',
       ),
     )
     .action(async (options: StartOptions) =>

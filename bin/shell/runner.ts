@@ -26,17 +26,21 @@ const OUTSIDE = new Set(['start', 'demo', 'simulate', 'shell', 'completion', 'ne
 const HELP = `
 In the shell, leave out "hearsay". Quotes and backslashes work as in a POSIX
 shell, but nothing is expanded. Tab completes commands, options and keys.
+"use NAME" switches to a named space, and "use" back to the default space.
 Ctrl-C stops a command. "exit" or Ctrl-D ends the shell.`;
 
 /** With a timeout, the agent closes an idle connection just before the node would. The next request opens another. */
 const ONE_CONNECTION = { keepAlive: true, maxSockets: 1, timeout: 600_000 };
 
 export class Runner {
+  /** The space of commands without `--space`. Empty for the default space. */
+  space: string;
   readonly #create: CreateProgram;
   readonly #target: SourceOptions;
   readonly #shared: Pick<Session, 'agents' | 'opened'>;
 
   constructor(create: CreateProgram, target: SourceOptions, opened: Session['opened']) {
+    this.space = target.space ?? '';
     this.#create = create;
     this.#target = target;
     this.#shared = { opened, agents: { http: new HttpAgent(ONE_CONNECTION), https: new HttpsAgent(ONE_CONNECTION) } };
@@ -55,7 +59,7 @@ export class Runner {
     const isJson = words.includes('--json');
     const stopping = new AbortController();
     const restoreSignals = catchSignals((signal) => stopping.abort(signal));
-    setShellSession({ ...this.#shared, words, signal: stopping.signal });
+    setShellSession({ ...this.#shared, space: this.space, words, signal: stopping.signal });
     let exitCode: number;
     try {
       const [name = ''] = words;
@@ -79,15 +83,16 @@ export class Runner {
 
   /** Completion uses the connection between commands. */
   #idle(): void {
-    setShellSession({ ...this.#shared, words: [], signal: new AbortController().signal });
+    setShellSession({ ...this.#shared, space: this.space, words: [], signal: new AbortController().signal });
   }
 
-  /** Points a command at the shell's node or directory, unless the line names its own. */
+  /** Points a command at the shell's space, and its node or directory, unless the line names its own. */
   #aim(command: Command): void {
     const chain = command.parent === null ? [command] : [command, command.parent];
     if (OUTSIDE.has(command.name())) throw outside(command.name());
     if (command.name() === 'import' && command.args.includes('-')) refuseInputInShell();
     const isTyped = (name: string): boolean => chain.some((each) => each.getOptionValueSource(name) === 'cli');
+    if (has(command, 'space') && !isTyped('space')) command.setOptionValueWithSource('space', this.space, 'implied');
     // The shell's token file is not sent to another node.
     if (isTyped('url') || isTyped('dir') || !has(command, 'url')) return;
     const { url, tokenFile, dir } = this.#target;

@@ -48,6 +48,16 @@ test.each([
   expect((await complete(text, createProgram('1'), async () => keys))[0]).toEqual(found);
 });
 
+test.each([
+  ['use te', ['team:7 ']],
+  ['get k --space t', ['team:7 ']],
+  ['spaces delete t', ['team:7 ']],
+  ['get --space team:7 k', ['key-of-team:7 ']],
+])('%j completes to %j with spaces', async (text, found) => {
+  const keys = async (_: string, space?: string): Promise<string[]> => [`key-of-${space}`];
+  expect((await complete(text, createProgram('1'), keys, async () => ['team:7', 't\u202e']))[0]).toEqual(found);
+});
+
 test('the history is private, bounded and free of secrets', () => {
   const file = join(temporaryDir(), 'history');
   writeFileSync(file, Array.from({ length: 1_000 }, (_, i) => `get ${i}\n`).join(''), { mode: 0o644 });

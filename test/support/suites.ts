@@ -47,7 +47,7 @@ export const SHARING: readonly string[] = files(`
   crdts/error-class crdts/handles crdts/large-clocks crdts/large-counters crdts/positions crdts/record crdts/types
   coordination/keys coordination/leaf-limits coordination/leases coordination/queues
   crdts/value discovery/seeker e2e/cli/completion e2e/cli/keys e2e/cli/list-types e2e/cli/messages e2e/cli/new
-  e2e/cli/node e2e/cli/startup files/files files/server http/cluster http/files http/inspect http/invitations
+  e2e/cli/node e2e/cli/spaces e2e/cli/startup files/files files/server http/cluster http/files http/inspect http/invitations
   http/json-text http/openapi http/origins http/resume http/roles http/sockets http/spaces inspect/inspect inspect/listing
   live/consistent-view live/undo-property live/values node/cluster node/connection-limit node/mesh node/node
   node/reused-address node/space-leaves node/user-tokens node/wall-clock project/api-reference project/bundle-size project/bundlers

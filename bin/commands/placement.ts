@@ -1,0 +1,125 @@
+/** `hearsay placement`: each member's share of the slots, and the unfinished moves, grouped by member. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { Client, SpacesSummary, Status } from '../../src/client/index.ts';
+import { connect } from '../client.ts';
+import { EXIT, Failure } from '../failure.ts';
+import { namerOf } from '../format.ts';
+import { note, paint, print, printJson, table } from '../output.ts';
+import { Progress } from '../progress.ts';
+import type { NodeOptions } from '../source.ts';
+import { counted, moveCountOf, spacesFacts, spacesProblemLines, unfinishedText } from '../spaces-text.ts';
+
+export interface PlacementOptions extends NodeOptions {
+  readonly wait?: boolean;
+  /** ms. Default: no limit. */
+  readonly timeout?: number;
+}
+
+export type StatusWithSpaces = Status & { readonly spaces: SpacesSummary };
+
+export const POLL_MS = 250;
+
+export async function placement({ json, wait, timeout, ...options }: PlacementOptions): Promise<void> {
+  const client = connect(options);
+  const status = await (wait ? settle(client, json, timeout) : statusWithSpaces(client));
+  if (json) await printJson(await client.spaces.placement());
+  else for (const line of placementLines(status)) await print(line);
+  const unfinished = unfinishedText(status.spaces);
+  if (!wait || unfinished === undefined) return;
+  throw new Failure(EXIT.failed, 'Timeout', `Placement has not settled: ${unfinished}.`, {
+    hint: 'The moves continue. Run the command again to keep waiting.',
+  });
+}
+
+/** Throws `SpacesOff`. */
+export async function statusWithSpaces(client: Client, signal?: AbortSignal): Promise<StatusWithSpaces> {
+  const status = await client.status({ signal });
+  if (status.spaces !== undefined) return { ...status, spaces: status.spaces };
+  // The node's error says why it has no spaces.
+  await client.spaces.placement({ signal });
+  return (await client.status({ signal })) as StatusWithSpaces;
+}
+
+/** Polls until placement has settled or the time is up, and returns the last status. */
+async function settle(client: Client, isJson = false, timeoutMs = Number.POSITIVE_INFINITY): Promise<StatusWithSpaces> {
+  const endMs = performance.now() + timeoutMs;
+  using progress = new MoveProgress('placement', isJson);
+  for (;;) {
+    const status = await statusWithSpaces(client);
+    if (unfinishedText(status.spaces) === undefined || performance.now() >= endMs) return status;
+    progress.show(status, moveCountOf(status.spaces));
+    await sleep(POLL_MS);
+  }
+}
+
+/** Without a terminal, progress is a line at this interval. */
+const LINE_MS = 10_000;
+
+/** Shows the progress of moves on standard error, and says why if they are stuck. */
+export class MoveProgress implements Disposable {
+  readonly #bar: Progress;
+  readonly #isQuiet: boolean;
+  #total = 0;
+  #lineMs = performance.now();
+  #toldProblem = '';
+
+  /** With `--json`, standard error has only JSON. */
+  constructor(label: string, isQuiet = false) {
+    this.#bar = new Progress(label, 'moves');
+    this.#isQuiet = isQuiet;
+  }
+
+  show(status: StatusWithSpaces, left: number): void {
+    this.#total = Math.max(this.#total, left);
+    this.#bar.show(this.#total - left, this.#total);
+    if (this.#isQuiet || performance.now() - this.#lineMs < LINE_MS) return;
+    this.#lineMs = performance.now();
+    if (process.stderr.isTTY !== true) note(`${counted(left, 'move')} left.`);
+    const [problem = ''] = spacesProblemLines(status);
+    if (problem === this.#toldProblem) return;
+    this.#toldProblem = problem;
+    this.#bar.end();
+    if (problem !== '') note(problem);
+  }
+
+  [Symbol.dispose](): void {
+    this.#bar.end();
+  }
+}
+
+export function placementLines(status: StatusWithSpaces): string[] {
+  const { slots, moves } = status.spaces;
+  const nameOf = namerOf(status.members);
+  const byName = (a: { readonly node: string }, b: { readonly node: string }): number =>
+    nameOf(a.node).localeCompare(nameOf(b.node));
+  const memberRows = status.spaces.members.toSorted(byName).map((member) => {
+    const { node, standing, isReachable, owned, ready, pending, draining } = member;
+    const arriving = moves.find((group) => group.node === node && group.direction === 'in')?.slots ?? 0;
+    return [
+      nameOf(node),
+      standing + (isReachable || standing === 'removed' ? '' : ', unreachable'),
+      `${Math.round((100 * owned) / slots)} %`,
+      ...[owned, ready, pending, draining].map(String),
+      owned === 0 ? '' : `${Math.floor((100 * (owned - arriving)) / owned)} %`,
+    ];
+  });
+  const moveRows = moves
+    .toSorted(byName)
+    .map((group) => [nameOf(group.node), MOVES[group.direction], String(group.slots), waitsText(group, nameOf)]);
+  return [
+    ...spacesProblemLines(status).map((text) => paint(`! ${text}`, 'red')),
+    ...spacesFacts(status).map(([label, text]) => `${paint(label.padEnd(9), 'dim')} ${text}`),
+    '',
+    ...table(['MEMBER', 'STANDING', 'SHARE', 'OWNED', 'READY', 'PENDING', 'DRAINING', 'IN PLACE'], memberRows),
+    ...(moves.length === 0 ? [] : ['', ...table(['MEMBER', 'MOVE', 'SLOTS', 'WAITS FOR'], moveRows)]),
+  ];
+}
+
+const MOVES = { in: 'gains', out: 'gives up', removed: 'was removed' } as const;
+
+/** Names unreachable members first, because a narrow terminal cuts off the rest. */
+const waitsText = ({ waitsFor }: SpacesSummary['moves'][number], nameOf: (node: string) => string): string =>
+  waitsFor
+    .toSorted((a, b) => Number(a.isReachable) - Number(b.isReachable))
+    .map(({ node, slots, isReachable }) => `${nameOf(node)} (${slots}${isReachable ? '' : ', unreachable'})`)
+    .join(', ');

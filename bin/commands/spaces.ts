@@ -1,0 +1,101 @@
+/** `hearsay spaces`: enables, lists, locates and deletes named spaces. */
+import { ClientError } from '../../src/client/index.ts';
+import { connect } from '../client.ts';
+import { confirm } from '../confirm.ts';
+import { jsonText } from '../controls.ts';
+import { EXIT, Failure } from '../failure.ts';
+import { namerOf, shellWord } from '../format.ts';
+import { isTerminal, note, print, printJson, table, visible } from '../output.ts';
+import { type NodeOptions, sourceOf } from '../source.ts';
+import { copiesText, counted } from '../spaces-text.ts';
+import { tellOfWildcards } from '../wildcards.ts';
+
+export interface EnableOptions extends NodeOptions {
+  readonly copies?: number | 'all';
+}
+
+export async function enable({ json, copies, ...options }: EnableOptions): Promise<void> {
+  const client = connect(options);
+  const members = (await client.members()).filter(({ isCurrent, role }) => isCurrent && role === 'member');
+  const answer = await client.spaces.enable({ copies }).catch((error: unknown) => {
+    const missing = error instanceof ClientError && error.code === 'SpacesRefused' && error.facts['missing'];
+    if (!Array.isArray(missing)) throw error;
+    const hint = `These members did not agree: ${(missing as string[]).map(namerOf(members)).join(', ')}. See: hearsay status`;
+    throw new Failure(EXIT.failed, 'SpacesRefused', (error as Error).message, { hint, cause: error });
+  });
+  if (json) return printJson(answer);
+  await print(`Spaces are enabled. Each space is kept on ${copiesText(answer.copies)}.`);
+  if (answer.copies !== 'all' && members.length < answer.copies)
+    note(`The cluster has only ${counted(members.length, 'member')}, so spaces have fewer copies until more join.`);
+  note('To wait until every member has its share: hearsay placement --wait');
+}
+
+export interface ListSpacesOptions extends NodeOptions {
+  readonly after?: string;
+  readonly limit?: number;
+  readonly all?: boolean;
+}
+
+const LIMIT_DEFAULT = 100;
+const PAGE_LIMIT_MAX = 1_000;
+
+export async function list(
+  prefix: string,
+  { json, after: first, limit = LIMIT_DEFAULT, all, ...options }: ListSpacesOptions,
+): Promise<void> {
+  await using source = await sourceOf(options);
+  const wanted = all ? Number.POSITIVE_INFINITY : limit;
+  let count = 0;
+  let after: string | null | undefined = first;
+  while (after !== null && count < wanted) {
+    const page = await source.client.spaces.list({ prefix, after, limit: Math.min(wanted - count, PAGE_LIMIT_MAX) });
+    // A name has no line breaks, so a pipe gets it unchanged.
+    for (const name of page.names) await (json ? printJson({ name }) : print(visible(name)));
+    count += page.names.length;
+    after = page.next;
+  }
+  if (after !== null) note(`More results are available. Use --after ${shellWord(after ?? '')}, or --all.`);
+  if (count > 0 || json) return;
+  note('No spaces. A space is created by its first write.');
+  tellOfWildcards(prefix, 'hearsay spaces list');
+}
+
+export async function where(name: string, { json, ...options }: NodeOptions): Promise<void> {
+  const client = connect(options);
+  const location = await client.spaces.where(name);
+  if (json) return printJson(location);
+  // A token that covers only spaces cannot list the members.
+  const nameOf = namerOf(await client.members().catch(() => []));
+  const rows = location.holders.map(({ node, state, isOwner, isReachable }) => [
+    nameOf(node),
+    state === 'released' ? 'not started' : state,
+    isOwner ? 'yes' : 'no',
+    isReachable ? 'yes' : 'no',
+  ]);
+  const head = ['MEMBER', 'STATE', 'OWNER', 'REACHABLE'];
+  for (const line of isTerminal ? table(head, rows) : rows.map((row) => row.join('\t'))) await print(line);
+  note(`The name ${jsonText(name)} belongs to slot ${location.slot}, whether or not such a space exists.`);
+}
+
+export interface DeleteSpaceOptions extends NodeOptions {
+  readonly yes?: boolean;
+  /** ms */
+  readonly timeout?: number;
+}
+
+export async function remove(name: string, { json, yes, timeout, ...options }: DeleteSpaceOptions): Promise<void> {
+  const client = connect(options);
+  if (!yes) {
+    // This also fails before the question if spaces are off, or the space is already deleted.
+    const { items } = (await client.space(name).request<{ items: unknown[] }>('GET', '/v1/keys', FIRST_KEY)).json;
+    const empty = items.length === 0 ? '\nThe space has no keys. Check its name.' : '';
+    if (!json) note(`This deletes the space ${jsonText(name)} on all members and leaves. ${FINAL}${empty}`);
+    await confirm('Deleting a space', 'delete');
+  }
+  const answer = await client.spaces.delete(name, { timeoutMs: timeout });
+  if (json) return printJson(answer);
+  note(`Deleted the space ${jsonText(name)}. ${FINAL}`);
+}
+
+const FIRST_KEY = { query: { limit: 1 } };
+const FINAL = 'Its name can never be used again.';

@@ -1,0 +1,58 @@
+/** Definitions of the commands for named spaces and their placement. */
+import { type Command, InvalidArgumentError, Option } from 'commander';
+import { parseCount, parseDuration, parseSpace, parseTimeout } from '../arguments.ts';
+import type { PlacementOptions } from '../commands/placement.ts';
+import type { DeleteSpaceOptions, EnableOptions, ListSpacesOptions } from '../commands/spaces.ts';
+import type { NodeOptions } from '../source.ts';
+import { examples, lookCommand, nodeCommand } from './common.ts';
+
+const spaces = () => import('../commands/spaces.ts');
+
+/** The node checks the upper limit. */
+function parseCopies(text: string): number | 'all' {
+  if (text === 'all') return text;
+  if (/^[1-9]\d{0,8}$/.test(text)) return Number(text);
+  throw new InvalidArgumentError('It must be all, or a positive whole number.');
+}
+
+export function defineSpaces(program: Command): void {
+  const commands = program
+    .command('spaces')
+    .description('Enable, list, locate and delete named spaces. Data commands use one with --space.')
+    .addHelpText('after', examples('hearsay spaces enable --copies 3', 'hearsay set title Plans --space team:7'));
+
+  nodeCommand(commands, 'enable', 'Enable spaces for the cluster. Every member must be connected.')
+    .option('--copies <members>', 'members that keep each space, or all; cannot be changed; default: all', parseCopies)
+    .addHelpText('after', examples('hearsay spaces enable --copies 3'))
+    .action(async (options: EnableOptions) => (await spaces()).enable(options));
+
+  lookCommand(commands, 'list', "List the cluster's spaces, or those stored in a directory.")
+    .argument('[start]', 'list only the names that start with this text', '')
+    .option('-n, --limit <names>', 'print at most this many names; default: 100', parseCount(1, 1_000_000_000))
+    .option('--all', 'print all names, fetching them page by page')
+    .option('--after <name>', 'start after this name')
+    .addHelpText('after', examples('hearsay spaces list', 'hearsay spaces list team: --all'))
+    .action(async (prefix: string, options: ListSpacesOptions) => (await spaces()).list(prefix, options));
+
+  nodeCommand(commands, 'where', 'List the members that hold a space, or are about to.')
+    .argument('<space>', 'the name of the space', parseSpace)
+    .addHelpText('after', examples('hearsay spaces where team:7'))
+    .action(async (name: string, options: NodeOptions) => (await spaces()).where(name, options));
+
+  nodeCommand(commands, 'delete', 'Delete a space on all members and leaves. Its name cannot be used again.')
+    .argument('<space>', 'the name of the space', parseSpace)
+    .option('--yes', 'do not ask for confirmation')
+    .option('--timeout <duration>', 'how long to wait for a quorum of its holders; default: 5s', parseTimeout(10))
+    .addHelpText('after', examples('hearsay export --space team:7 --out team7.jsonl', 'hearsay spaces delete team:7'))
+    .action(async (name: string, options: DeleteSpaceOptions) => (await spaces()).remove(name, options));
+
+  nodeCommand(program, 'placement', "Show each member's share of the spaces, and what unfinished moves wait for.")
+    .option('--wait', 'wait until no move is left, and the node has handed over its guest copies')
+    .addOption(
+      new Option('--timeout <duration>', 'wait at most this long, then exit with 1; default: no limit')
+        .argParser(parseDuration)
+        .implies({ wait: true }),
+    )
+    .addHelpText('after', examples('hearsay placement', 'hearsay placement --wait --timeout 10m'))
+    .action(async (options: PlacementOptions) => (await import('../commands/placement.ts')).placement(options));
+}

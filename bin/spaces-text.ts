@@ -1,0 +1,43 @@
+/** The lines about spaces in `hearsay status` and `hearsay placement`. Empty until spaces are enabled. */
+import type { SpacesSummary, Status } from '../src/client/index.ts';
+import { counted, spacesProblemsOf } from '../src/http/spaces-diagnosis.ts';
+import { oneLine } from './output.ts';
+
+export { counted };
+
+export const spacesProblemLines = (status: Status): string[] =>
+  spacesProblemsOf(status, oneLine).map(({ text, todo }) => `${text} ${todo}`);
+
+export const copiesText = (copies: number | 'all'): string =>
+  copies === 'all' ? 'every member' : counted(copies, 'member');
+
+/** Returns labels and their texts. */
+export function spacesFacts({ spaces }: Status): (readonly [string, string])[] {
+  if (spaces === undefined) return [];
+  const { stored, loaded, guests } = spaces.local;
+  const here = [
+    `${stored.toLocaleString('en-US')} stored here`,
+    `${loaded.toLocaleString('en-US')} loaded`,
+    ...(guests === 0 ? [] : [counted(guests, 'guest copy', 'guest copies')]),
+  ];
+  return [
+    ['spaces', `each on ${copiesText(spaces.copies)}; ${here.join(', ')}`],
+    ['placement', unfinishedText(spaces) ?? 'settled'],
+  ];
+}
+
+export const moveCountOf = ({ moves }: SpacesSummary): number => moves.reduce((sum, { slots }) => sum + slots, 0);
+
+/** Says what is unfinished, as far as the node knows. Returns undefined if placement has settled. */
+export function unfinishedText(spaces: SpacesSummary): string | undefined {
+  const { unknownSlots, members, local } = spaces;
+  const moveCount = moveCountOf(spaces);
+  // These members are about to own slots, which will start moves.
+  const arriving = members.filter(
+    ({ standing, isReachable }) => isReachable && (standing === 'joining' || standing === 'unaware'),
+  );
+  if (unknownSlots > 0) return `waiting for the holder lists of ${counted(unknownSlots, 'slot')}`;
+  if (moveCount > 0) return `${counted(moveCount, 'move')} left`;
+  if (arriving.length > 0) return `waiting for ${counted(arriving.length, 'member')} to join`;
+  return local.guests > 0 ? `${counted(local.guests, 'guest copy', 'guest copies')} left to hand over` : undefined;
+}
