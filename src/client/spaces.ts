@@ -64,6 +64,9 @@ export interface Placement {
   };
 }
 
+/** The node's default. It waits that long for the slots to reach their owners, and then succeeds anyway. */
+const ENABLE_MS = 30_000;
+
 /** Three of the node's heartbeats. */
 const SILENCE_MS = 45_000;
 
@@ -79,7 +82,7 @@ export class RemoteSpaces {
   enable({ copies, ...wait }: WaitOptions & { readonly copies?: CopyCount | undefined } = {}): Promise<{
     readonly copies: CopyCount;
   }> {
-    return this.#ask('POST', '/v1/spaces', { body: { copies }, ...waiting(wait) });
+    return this.#ask('POST', '/v1/spaces', { body: { copies }, ...waiting(wait), waitMs: wait.timeoutMs ?? ENABLE_MS });
   }
 
   /** Returns one page of the spaces that the client may read. `limit` is 1–10,000, default 1,000. */
