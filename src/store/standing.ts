@@ -89,7 +89,9 @@ export class Standing {
    * sync state has changed.
    */
   moved(isWatched: boolean): boolean {
-    if (!this.isReady) this.#noticeReady();
+    this.#hasMet ||= !this.isAlone && this.#node.hasMember;
+    // A subclass has further conditions, which may be met later.
+    if (this.isReady) this.#readyWaiters.resolveAll();
     for (const mark of this.#syncWaiters.keys()) if (mark.isReached()) this.#syncWaiters.resolve(mark);
     const before = this.#seen;
     this.#seen = isWatched ? this.#summaryOf(this.#node.status()) : '';
@@ -103,11 +105,6 @@ export class Standing {
       ...links.map(({ link, state }) => `${link} ${state}`),
       ...members.map(({ node, status, peer }) => `${node} ${status} ${peer?.state}`),
     ].join();
-  }
-
-  #noticeReady(): void {
-    this.#hasMet = this.#node.hasMember;
-    if (this.isReady) this.#readyWaiters.resolveAll();
   }
 
   // ---------------------------------------------------------------- waiting

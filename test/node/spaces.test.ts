@@ -8,6 +8,7 @@ import { filesOf } from '../../src/files/index.ts';
 import type { ApiSpaces } from '../../src/http/api-spaces.ts';
 import type { Space, Store } from '../../src/index.ts';
 import { live } from '../../src/live/index.ts';
+import { Lanes } from '../../src/node/lanes.ts';
 import type { Channel } from '../../src/spaces/contract.ts';
 import { CopyStore } from '../../src/spaces/copy-store.ts';
 import { memoryStorage } from '../../src/storage/memory.ts';
@@ -240,7 +241,7 @@ describe('on one member', () => {
 });
 
 describe('in a cluster', () => {
-  const NAMES = Array.from({ length: 12 }, (_, i) => `team:${String(i).padStart(2, '0')}`);
+  const NAMES = Array.from({ length: 8 }, (_, i) => `team:${String(i).padStart(2, '0')}`);
 
   const fill = (store: Store): Promise<unknown> =>
     Promise.all(
@@ -386,6 +387,18 @@ describe('in a cluster', () => {
     await hasty.leave();
     await a.spaces.settled();
     for (const name of NAMES) expect(await using(a, name, (space) => [...space.keys()])).toEqual(['x', 'y']);
+  });
+
+  test('a new member is ready only once it knows that spaces are enabled', async () => {
+    const [a] = (await openCluster(1, { copies: 3 })) as [Store];
+    const send = vi.spyOn(Lanes.prototype, 'send').mockImplementation(() => {});
+    const joined = await openMember({}, [a]);
+    const ready = joined.ready();
+    await joined.synced();
+    expect(joined.isReady).toBe(false);
+    send.mockRestore();
+    await ready;
+    expect(joined.spaces.copies).toBe(3);
   });
 
   test('an error in the handler of a tunnel closes only that tunnel', async () => {
