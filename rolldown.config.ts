@@ -5,6 +5,7 @@ import { defineConfig } from 'rolldown';
 import webConsole from './bundling/console.ts';
 import { joinDeclarations } from './bundling/join-declarations.ts';
 import { leafOnly } from './bundling/leaf-only.ts';
+import { plainExports } from './bundling/plain-exports.ts';
 import { required } from './bundling/required.ts';
 import { shorten } from './bundling/shorten.ts';
 import manifest from './package.json' with { type: 'json' };
@@ -13,13 +14,13 @@ import manifest from './package.json' with { type: 'json' };
  * dist/browser, which the package has for web pages and a node serves to them.
  *
  * All that a page loads at once is one file: names need not be the same in several, and what is compressed together is smaller.
- * The plugins in bundling/ remove what only a member runs, shorten internal names and join declarations.
+ * The plugins in bundling/ remove what only a member runs, and make the rest shorter.
  * test/project/bundle-size.test.ts holds its size. What is imported dynamically has files of its own.
  */
 const browser = defineConfig({
   input: { index: 'src/browser/index.ts' },
   platform: 'browser',
-  plugins: [leafOnly(), shorten(), joinDeclarations()],
+  plugins: [leafOnly(), shorten(), joinDeclarations(), plainExports('store')],
   // The plugins take about 2 s, which is nearly all of this build.
   checks: { bundlerTimings: false },
   transform: { target: 'es2022' },

@@ -50,6 +50,11 @@ describe('shortened names', () => {
   });
 });
 
+test('every chunk finds its imports and runs', async () => {
+  const chunks = await Promise.all(readdirSync(BUILD).map((name): Promise<object> => import(BUILD + name)));
+  expect(chunks.filter((chunk) => Object.keys(chunk).length === 0)).toEqual([]);
+});
+
 describe('joined declarations', () => {
   test('functions and constants become variables', () => {
     const code = 'const a = () => f(); async function f(x) { return x; } var A = class { b = g(); }; function g() {}';
