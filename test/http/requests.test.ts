@@ -31,6 +31,7 @@ beforeAll(async () => {
   const logger = { debug() {}, info() {}, warn() {}, error: noted };
   store = await open({ dir, durability: 'relaxed', key: generateKey(), listen: { port: 0, serve: 'docs' }, logger });
   await store.agreement.init();
+  await store.spaces.enable();
   await store.agreed('a').set(1);
   await store.lease('a').acquire({ ttlMs: 600_000 });
   const document = (await (await fetch(`${store.address}/v1/openapi.json`)).json()) as Document;
@@ -45,8 +46,7 @@ beforeAll(async () => {
     since: ['start', clock],
   };
   components = { ...document.components, known };
-  const paths = Object.entries(document.paths).filter(([path]) => !/^\/v1\/(space|placement)/.test(path));
-  contract = new Contract({ ...document, paths: Object.fromEntries(paths) });
+  contract = new Contract(document);
   for (let i = 0; i < 20; i++) await store.register(`user:${i}`).set({ name: 'x'.repeat(i) });
   await store.set('a').add('milk');
   await store.counter('a').add(5);
@@ -86,7 +86,7 @@ const textOf = (value: unknown): string => (isText(value) ? value : (JSON.string
 function requestsOf(operation: Operation, known = components): fc.Arbitrary<Sent> {
   const { method, path, parameters, requestBody } = operation;
   const of = (place: string): fc.Arbitrary<Record<string, unknown>> => {
-    const here = parameters.filter((each) => each.in === place && !(isVoted(operation) && each.name === 'timeoutMs'));
+    const here = parameters.filter((each) => each.in === place && !(waitsForDisk(operation) && each.name === 'timeoutMs'));
     const record = Object.fromEntries(here.map((each) => [each.name, parameterValues(each, known)]));
     // Few at a time: else nothing but refusals would be left, since not all go together.
     const values = fc.record(record, { requiredKeys: place === 'path' ? here.map(({ name }) => name) : [] });
@@ -110,8 +110,8 @@ function requestsOf(operation: Operation, known = components): fc.Arbitrary<Sent
   }));
 }
 
-/** A short timeout of these routes would race with the voters' disks. */
-const isVoted = ({ path }: Operation): boolean => /^\/v1\/(agreed|leases|queues)/.test(path);
+/** A short timeout of these routes would race with the disk. */
+const waitsForDisk = ({ path }: Operation): boolean => /^\/v1\/(agreed|leases|queues|spaces)/.test(path);
 
 /** A request for a held lease or an empty queue would wait for up to a minute. */
 function withShortWait(body: unknown): unknown {
@@ -273,9 +273,15 @@ function send({ method, path, query, headers, body }: Sent): Promise<Taken> {
 const isLeaving = ({ path }: Operation): boolean => path === '/v1/leave';
 
 /** Runs it, and more of it until `isEnough`, within reason: chance may try one operation in vain for a while. */
-async function assertUntil<Tried>(isEnough: () => boolean, property: fc.IAsyncProperty<Tried>): Promise<void> {
+async function assertUntil<Tried>(
+  { path }: Operation,
+  isEnough: () => boolean,
+  property: fc.IAsyncProperty<Tried>,
+): Promise<void> {
+  // A space's routes share their handlers with those of the default space.
+  const numRuns = path.startsWith('/v1/spaces/{name}/') ? RUNS / 4 : RUNS;
   for (let i = 0; i === 0 || (i < 20 && !isEnough()); i++) {
-    await fc.assert(property, { seed: nextSeed(), numRuns: RUNS, endOnFailure: true });
+    await fc.assert(property, { seed: nextSeed(), numRuns, endOnFailure: true });
   }
 }
 
@@ -285,7 +291,9 @@ const PERMITTED = ['GET /v1/keys', 'GET /v1/keys/{key}', 'PUT /v1/keys/{key}', '
 test('every answer is one that the document has, and no request harms the node', async () => {
   const explained = readFileSync(new URL('../../docs/reference/ERRORS.md', import.meta.url), 'utf8');
   const answered = new Map<string, number>();
-  for (const each of contract.operations) {
+  // A deleted space refuses all later requests.
+  const deletes = (each: Operation): number => Number(nameOf(each) === 'DELETE /v1/spaces/{name}');
+  for (const each of contract.operations.toSorted((a, b) => deletes(a) - deletes(b))) {
     const fine = requestsOf(each);
     const wrong = fine.chain(broken);
     const requests = isLeaving(each)
@@ -293,6 +301,7 @@ test('every answer is one that the document has, and no request harms the node',
       : fc.oneof({ arbitrary: fine, weight: 2 }, { arbitrary: wrong, weight: 1 });
     const isAnswered = (): boolean => answered.has(nameOf(each)) || NEVER_ANSWERED.has(nameOf(each));
     await assertUntil(
+      each,
       isAnswered,
       fc.asyncProperty(requests, async (request) => {
         const { operation: name, fault } = request;
@@ -358,6 +367,7 @@ test('whoever has a token for some keys learns nothing of others, and changes no
     }));
     const isAnswered = (): boolean => answered.has(nameOf(each)) || !PERMITTED.includes(nameOf(each));
     await assertUntil(
+      each,
       isAnswered,
       fc.asyncProperty(requests, async (request) => {
         const { status, text } = await send(request);
@@ -384,6 +394,7 @@ const NEVER_ANSWERED = new Set([
   'DELETE /v1/tokens/{id}',
   'POST /v1/invitations/redeem',
   'POST /v1/compare',
+  'POST /v1/spaces/{name}/compare',
   'GET /v1/backup-download',
   'POST /v1/agreement/init',
   'PUT /v1/agreement/voters',
