@@ -1,4 +1,5 @@
 /** Named spaces over HTTP and in the client: routes, tokens, forwarding, hints and shards. */
+import { buffer } from 'node:stream/consumers';
 import { crc32 } from 'node:zlib';
 import { describe, expect, test } from 'vitest';
 import { WebSocket } from 'ws';
@@ -7,7 +8,7 @@ import { createApi, responseOf } from '../../src/http/api.ts';
 import type { ApiSpaces } from '../../src/http/api-spaces.ts';
 import { ROUTES } from '../../src/http/routes.ts';
 import { Tunnel } from '../../src/http/spaces/tunnel.ts';
-import { generateKey, type Store } from '../../src/index.ts';
+import { generateKey, openReadOnly, type Store } from '../../src/index.ts';
 import type { Channel } from '../../src/spaces/contract.ts';
 import { Contract, type Document } from '../support/contract.ts';
 import { allSettled, openCluster, openMember } from '../support/spaces.ts';
@@ -223,9 +224,22 @@ test('a token works only in its own spaces, on a holder and through another memb
 test('without a holder, only a sloppy write that needs no earlier value succeeds, and it is handed over', async () => {
   const dir = temporaryDir();
   const [other, holder] = await openPair({ each: (index) => (index === 1 ? { dir, durability: 'relaxed' } : {}) });
-  const space = clientOf(other).space(nameOn(holder, 'team:'));
+  const name = nameOn(holder, 'team:');
+  const space = clientOf(other).space(name);
   expect(await space.counter('n').add(5, { sloppy: true })).toMatchObject({ value: 5, isSloppy: false });
+  const backupOf = async (cluster: boolean): Promise<Buffer> => buffer(await clientOf(other).backup({ cluster }));
+  expect([(await backupOf(false)).includes(name), (await backupOf(true)).includes(name)]).toEqual([false, true]);
+  const events = await space.bytes('GET', '/v1/watch');
   await holder.close();
+  // The forwarded watch ends, cleanly or not.
+  await buffer(events).catch((error: unknown) => expect(error).toMatchObject(coded('Unreachable')));
+
+  const view = await openReadOnly({ dir });
+  const offline = new Client('localhost', { fetch: view.fetch });
+  expect(await offline.spaces.list()).toEqual({ names: [name], next: null });
+  expect(await offline.space(name).counter('n').get()).toBe(5);
+  await expect(offline.space(name).counter('n').add()).rejects.toMatchObject(coded('StorageReadOnly'));
+  await view.close();
 
   const sloppy = { sloppy: true };
   for (const call of [
