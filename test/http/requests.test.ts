@@ -86,7 +86,9 @@ const textOf = (value: unknown): string => (isText(value) ? value : (JSON.string
 function requestsOf(operation: Operation, known = components): fc.Arbitrary<Sent> {
   const { method, path, parameters, requestBody } = operation;
   const of = (place: string): fc.Arbitrary<Record<string, unknown>> => {
-    const here = parameters.filter((each) => each.in === place && !(waitsForDisk(operation) && each.name === 'timeoutMs'));
+    const here = parameters.filter(
+      (each) => each.in === place && !(waitsForDisk(operation) && each.name === 'timeoutMs'),
+    );
     const record = Object.fromEntries(here.map((each) => [each.name, parameterValues(each, known)]));
     // Few at a time: else nothing but refusals would be left, since not all go together.
     const values = fc.record(record, { requiredKeys: place === 'path' ? here.map(({ name }) => name) : [] });

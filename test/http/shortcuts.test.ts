@@ -111,10 +111,11 @@ describe('slashes in a key', () => {
   test('are part of the key on every route that takes one', () => {
     const keys = { 'a/b': 'a/b', 'a%2Fb/c': 'a/b/c', 'a//b': 'a//b', 'a/': 'a/', '/a': '/a', '~~a/~b': '~a/~b' };
     for (const route of ROUTES.filter(({ path }) => path.includes('{key}'))) {
-      expect(route.path).toMatch(/^\/v1\/[^/]+\/\{key\}$/);
+      expect(route.path).toMatch(/^\/v1\/(spaces\/\{name\}\/)?[^/]+\/\{key\}$/);
+      const space = route.scope && '{name}';
       const find = (text: string): unknown => findRoute(route.method, parseTarget(route.path.replace('{key}', text)));
-      for (const [text, part] of Object.entries(keys)) expect(find(text)).toEqual({ route, part });
-      expect(find('a%2F..%2Fb')).toEqual({ route, part: 'a/../b' });
+      for (const [text, part] of Object.entries(keys)) expect(find(text)).toEqual({ route, space, part });
+      expect(find('a%2F..%2Fb')).toEqual({ route, space, part: 'a/../b' });
       expect(() => find('a/../b')).toThrow('%2F');
     }
   });

@@ -312,7 +312,7 @@ function channelPair(): { ends: [Channel, Channel]; sent: { bytes: number } } {
 describe('forwarding', () => {
   /** Returns an API that forwards to these nodes, in order. `lost` runs a request, but its answer never arrives. */
   async function forwarderTo(nodes: readonly ('holder' | 'former' | 'lost' | 'frozen')[]) {
-    const [holder] = (await openCluster(1)) as [Store];
+    const [holder] = (await openCluster(1, { limits: { scrubMs: 10 } })) as [Store];
     const tried: string[] = [];
     const pairs: ReturnType<typeof channelPair>[] = [];
     const isSuspected = (node: string): number => Number(node === 'frozen' && tried.includes(node));
