@@ -1,4 +1,5 @@
 /** A member's spaces, as the store, the HTTP API and the servers for leaves use them. running-spaces.ts runs them. */
+import { setMaxListeners } from 'node:events';
 import { PATHS_END } from '../../../crdts/engine.ts';
 import { HearsayError, hasCode } from '../../../crdts/error.ts';
 import type { Grant, Proven } from '../../cluster/grants.ts';
@@ -291,7 +292,10 @@ export class MemberSpaces implements ApiSpaces {
 
   async *backup(options: SpacesWait = {}): AsyncGenerator<Uint8Array, void> {
     checkOptions(options);
-    const { timeoutMs = SLOW_TIMEOUT_MS, signal } = options;
+    const { timeoutMs = SLOW_TIMEOUT_MS } = options;
+    // Many slots are read at once, and Node warns about more than ten listeners on the caller's signal.
+    const signal = options.signal && AbortSignal.any([options.signal]);
+    if (signal !== undefined) setMaxListeners(0, signal);
     const driver = await this.running.whenOn(options);
     await this.flush();
     const source: ClusterSource = {
