@@ -20,6 +20,7 @@ import { sha256 } from './sha256.ts';
 import { standIns } from './stand-ins.ts';
 import type { OpenStore } from './tab-coordinator.ts';
 import type * as Seal from './seal.ts';
+import { LEAF_OPERATOR, rejectOnLeaf } from '../store/leaf-spaces.ts';
 import type { Platform } from '../store/platform.ts';
 import { dialInTheOpen, dialSocket } from './socket.ts';
 
@@ -75,7 +76,7 @@ export async function open(options: OpenOptions): Promise<Store> {
   };
   if (spaces) spaces.keepOutOfDefault(slot);
   else void seal?.guardViews(slot);
-  return opened(Object.assign(store as Store, standIns(slot)));
+  return opened(Object.assign(store as Store, standIns(slot), { space: rejectOnLeaf, spaces: LEAF_OPERATOR }));
 }
 
 /** If the code that redeems an invitation cannot be loaded, the link stays for the next attempt. */

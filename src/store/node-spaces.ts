@@ -13,6 +13,7 @@ import { hasSpaces } from '../spaces/keys.ts';
 import type { Storage } from '../storage/contract.ts';
 import { summarize } from '../spaces/summary.ts';
 import type { ObservedSpaces } from '../telemetry/metrics/observed.ts';
+import { LEAF_OPERATOR, rejectOnLeaf } from './leaf-spaces.ts';
 import { isComposing } from './drafting.ts';
 import type { Platform } from './platform.ts';
 import type { CopySetting, runtimeOf, SpaceCopy } from './space-copy.ts';
@@ -129,21 +130,3 @@ class MemberStanding extends Standing {
     return (this.#isReady ||= this.isAlone || (super.isReady && this.#spaces.running.isInformed));
   }
 }
-
-function refuseOnLeaf(): never {
-  throw new HearsayError('InvalidOption', 'A leaf has one space. Name it with the option space of open().');
-}
-
-const rejectOnLeaf = async (): Promise<never> => refuseOnLeaf();
-
-const LEAF_OPERATOR: SpacesOperator = {
-  copies: null,
-  enable: rejectOnLeaf,
-  list: rejectOnLeaf,
-  delete: rejectOnLeaf,
-  settled: rejectOnLeaf,
-  backup: refuseOnLeaf,
-  watch: refuseOnLeaf,
-  where: refuseOnLeaf,
-  placement: refuseOnLeaf,
-};

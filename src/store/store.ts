@@ -541,7 +541,7 @@ export class Store extends Handles<Write> {
   declare readonly queue: Coordinating['queue'];
 
   // ---------------------------------------------------------------- spaces
-  // node-spaces.ts defines these, so that they add nothing to the code that web pages load.
+  // node-spaces.ts defines these, so that web pages do not load their code. A page gets those of leaf-spaces.ts.
 
   /**
    * Members only: opens a space, a named key space with its own clock. Its first write creates it. It never waits for
