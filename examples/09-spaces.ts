@@ -1,5 +1,5 @@
 /**
- * Four members keep three copies of each space. Any member can open any space.
+ * Three members keep two copies of each space. Any member can open any space.
  *
  *     npx tsx examples/09-spaces.ts
  */
@@ -7,12 +7,12 @@ import { open, type Store } from 'hearsay';
 
 const first = await open({ storage: 'memory', listen: { port: 0 } });
 const members: Store[] = [first];
-while (members.length < 4) {
+while (members.length < 3) {
   const member = await open({ storage: 'memory', listen: { port: 0 }, join: [first.address as string] });
   await member.ready();
   members.push(member);
 }
-await first.spaces.enable({ copies: 3 });
+await first.spaces.enable({ copies: 2 });
 
 for (const name of ['team:blue', 'team:red']) {
   const team = await first.space(name);
@@ -21,9 +21,9 @@ for (const name of ['team:blue', 'team:red']) {
 }
 
 // A member that does not hold the space starts with an empty guest copy.
-const blue = await (members[3] as Store).space('team:blue');
+const blue = await (members[2] as Store).space('team:blue');
 await blue.refresh('people');
-console.log(blue.set('people').values());
+console.log([...blue.set('people').values()]);
 await blue.close();
 
 console.log(first.spaces.where('team:blue').holders.length, 'holders');
