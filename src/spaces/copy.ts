@@ -165,6 +165,34 @@ export class Copy {
     return this.#has(({ isCaughtUp }, { remote }) => isCaughtUp && remote === node);
   }
 
+  /**
+   * Returns a function that lists the members of which the shared store has everything that they have now. Call it
+   * on every tick.
+   * ⚑ fresh-channel: only a channel that this member opens from now on can show that, so the function replaces the others.
+   */
+  catchUpAnew(): () => ReadonlySet<string> {
+    const earlier = new Set(this.#channels.values());
+    const isStale = (attached: Attached): boolean =>
+      attached.isCaughtUp && (earlier.has(attached) || !attached.isDialer);
+    let under = { list: this.slot.list, nodes: new Set<string>() };
+    return () => {
+      if (under.list !== this.slot.list) under = { list: this.slot.list, nodes: new Set() };
+      if (!this.running.isDirty) this.#noteCaughtUp();
+      const { nodes } = under;
+      for (const [{ remote }, attached] of this.#channels)
+        if (attached.isCaughtUp && !isStale(attached)) nodes.add(remote);
+      const count = this.#channels.size;
+      const isNeeded = (node: string): boolean => !nodes.has(node) && this.#parts.lists.isListed(this.slot, node);
+      this.#close(
+        'Reopening',
+        'A read needs a new channel.',
+        (attached, { remote }) => isStale(attached) && isNeeded(remote),
+      );
+      if (this.#channels.size < count) this.#parts.stir(this);
+      return nodes;
+    };
+  }
+
   // ---------------------------------------------------------------- channels
 
   /** Keeps channels open to all listed holders for a while. With `isSloppy`, also to stand-ins for unreachable ones. */
@@ -235,9 +263,13 @@ export class Copy {
     stir(this);
   }
 
-  #close(code: string, reason: string, isMatch: (attached: Attached) => boolean = () => true): void {
+  #close(
+    code: string,
+    reason: string,
+    isMatch: (attached: Attached, channel: PeerChannel) => boolean = () => true,
+  ): void {
     for (const [channel, attached] of this.#channels) {
-      if (!isMatch(attached)) continue;
+      if (!isMatch(attached, channel)) continue;
       this.#channels.delete(channel);
       channel.peer.abort(channel, code, reason);
     }

@@ -22,6 +22,8 @@ const PASSES_MAX = 8;
 const SPACES_MAX = 4;
 /** The slots are searched for guest copies after this many times `retryMs`. */
 const SEARCH_FACTOR = 10;
+/** A slot whose copies cannot be erased, because a holder is down, is included only in one of this many searches. */
+const BLOCKED_FACTOR = 10;
 
 /** One pass over the rows of a slot, under one holder list. */
 interface Pass {
@@ -44,6 +46,7 @@ export class Guests {
   readonly #queue = new Set<Slot>();
   readonly #passes = new Map<Slot, Pass>();
   #searchMs = 0;
+  #searchCount = 0;
 
   constructor(parts: GuestsParts) {
     this.#parts = parts;
@@ -65,7 +68,9 @@ export class Guests {
     const { now, limits } = this.#parts.context;
     if (now.monoMs >= this.#searchMs) {
       this.#searchMs = now.monoMs + SEARCH_FACTOR * limits.retryMs;
-      for (const slot of this.slots()) if (!this.#passes.has(slot)) this.#queue.add(slot);
+      const isWhole = this.#searchCount++ % BLOCKED_FACTOR === 0;
+      for (const slot of this.slots())
+        if (!this.#passes.has(slot) && (isWhole || this.#mayErase(slot))) this.#queue.add(slot);
     }
     for (const pass of this.#passes.values()) this.#advance(pass);
     for (const slot of this.#queue) {
@@ -77,6 +82,11 @@ export class Guests {
       this.#passes.set(slot, pass);
       this.#advance(pass);
     }
+  }
+
+  #mayErase({ quorums }: Slot): boolean {
+    const connected = [...(quorums?.ready ?? [])].filter((node) => this.#parts.peers.to(node) !== undefined);
+    return quorums?.isHandedOver(new Set(connected)) === true;
   }
 
   nextMs(): number {

@@ -117,14 +117,10 @@ export class HandOver {
     return state;
   }
 
-  #catchUp(slot: Slot, { listed, ready, serving }: Quorums): void {
-    const { context, fetching, owners, peers } = this.#parts;
+  #catchUp(slot: Slot, { listed, serving }: Quorums): void {
+    const { fetching, peers } = this.#parts;
     this.#waiting.add(slot);
     if (fetching.isFetching(slot)) return;
-    // The holder that this member replaces is about to declare that it drains, which would abort the fetch.
-    const isOutgoing = (node: string): boolean => peers.isReachable(node) && !owners.of(slot.number).includes(node);
-    const isRecent = context.now.monoMs < slot.changedMs + RETRY_FACTOR * context.limits.retryMs;
-    if (isRecent && [...ready].some(isOutgoing)) return;
     const tried = this.#tried.get(slot) ?? new Set<string>();
     const rank = (node: string): number => 2 * Number(peers.suspects.has(node)) + Number(!serving.has(node));
     const [source] = [...listed]

@@ -36,7 +36,6 @@ export class Slot {
   quorums: Quorums | null = null;
   hash = 0n;
   byteCount = 0;
-  changedMs = Number.NEGATIVE_INFINITY;
   /** The list is durable. */
   isSettled = true;
   /** The members that have shown the same list. */
@@ -192,7 +191,6 @@ export class Lists {
     context.isForced = true;
     this.#show(slot, list, bytes);
     slot.isSettled = false;
-    slot.changedMs = context.now.monoMs;
     slot.confirmed.clear();
     slot.fetched.clear();
     this.#parts.changed(slot);

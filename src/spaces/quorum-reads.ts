@@ -114,7 +114,7 @@ export class QuorumReads {
     const slot = lists.of(name);
     const { list } = slot;
     const isNew = directory.get(name) === undefined && copies.get(name) === undefined;
-    let held: { readonly pin: Pin; readonly copy: Copy } | null = null;
+    let held: { readonly pin: Pin; readonly copy: Copy; readonly sources: () => ReadonlySet<string> } | null = null;
     let digest: bigint | undefined;
     const release = (): void => {
       held?.pin.release();
@@ -129,14 +129,17 @@ export class QuorumReads {
     };
     const step = (): void => {
       try {
-        if (held?.copy.isEnded !== false) held = { pin: copies.pin(name), copy: copies.get(name) as Copy };
+        if (held?.copy.isEnded !== false) {
+          const [pin, copy] = [copies.pin(name), copies.get(name) as Copy];
+          held = { pin, copy, sources: copy.catchUpAnew() };
+        }
       } catch (error) {
         return fail(error instanceof HearsayError ? error : new HearsayError('InternalError', String(error)));
       }
       const { copy } = held;
       if (copy.row?.digest !== digest) read.deadlineMs = context.now.monoMs + timeoutMs;
       digest = copy.row?.digest;
-      const sources = [...(slot.quorums?.listed ?? [])].filter((node) => copy.hasCaughtUpWith(node));
+      const sources = held.sources();
       if (slot.quorums?.isRead('quorum', new Set([...sources, ...this.#selfIn(slot)])) !== true) return copy.want();
       this.#reads.delete(read);
       context.afterDurable(() => done(null, { release }));

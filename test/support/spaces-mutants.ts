@@ -32,6 +32,7 @@ const mutant = (rule: string, profile: string, code: string, ...patches: Patch[]
 export const SPACES_MUTANTS: readonly SpacesMutant[] = [
   mutant('same-list', 'outdated-writer', 'Stale', ['spaces/lists', '!isSameList(slot.list, list)', 'false']),
   mutant('same-list', 'outdated-writer', 'Stale', ['spaces/copies', 'copy.holdersChanged()', 'null']),
+  mutant('fresh-channel', 'stalled-backup', 'Stale', ['spaces/copy', 'earlier.has(attached)', 'false']),
   mutant('list-durable', 'forgetful-witness', 'Stale', ['spaces/lists', 'context.isForced = true', 'null']),
   mutant('write-all-but', 'forgetful-witness', 'Stale', ['spaces/holder-list', 'this.listed.size - (n - w)', 'w']),
   mutant('write-serving', 'lone-founder', 'Stale', [

@@ -53,7 +53,7 @@ export const SHARING: readonly string[] = files(`
   node/reused-address node/space-leaves node/user-tokens node/wall-clock project/api-reference project/bundle-size project/bundlers
   project/bundling project/crdts-size project/error-codes project/fixtures project/rules protocol/codec quorum/levels
   quorum/requests repair/corrupt-values repair/verify replica/feed replica/holding replica/links replica/liveness
-  replica/membership replica/removals replica/replica replica/rights replica/writer-ids spaces/space-replica storage/file-owners
+  replica/membership replica/removals replica/replica replica/rights replica/writer-ids spaces/parts spaces/space-replica storage/file-owners
   storage/new-rows storage/pending storage/write-ahead-log store/inspector store/leaf-status store/old-clocks
   store/read-only store/scan store/user-tokens store/watch-index sync/clock-bases sync/gaps sync/gone sync/grants
   sync/idle-leaves sync/large-counters sync/old-stores sync/parking sync/parts sync/prompt-rounds sync/relays

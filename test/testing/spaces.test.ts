@@ -26,6 +26,14 @@ test('every invariant holds under random faults', { timeout }, async () => {
   expect(reached.filter((name) => !counts.has(name))).toEqual([]);
 });
 
+test('a slot with more spaces than fit a page is listed and moved', { timeout }, async () => {
+  expect((await passing('long-directory', 1)).get('copy: erased')).toBe(210);
+});
+
+test('only one of two members that enable spaces at once succeeds', { timeout }, async () => {
+  await passing('two-founders', runs(4));
+});
+
 test('a seed gives the same run each time', async () => {
   expect(await passing('hints', 1)).toEqual(await passing('hints', 1));
 });

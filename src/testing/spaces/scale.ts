@@ -9,9 +9,16 @@ import type { World } from './world.ts';
 /** A move may cost this many times the least possible. */
 const MOVED_FACTOR_MAX = 1.3;
 
+/** Checking all disks after every step of a move would take minutes. */
+function addUnchecked(world: World): Member {
+  const member = world.addMember();
+  member.machine.onMoved = () => {};
+  return member;
+}
+
 async function found(world: World, memberCount: number, slotCount: number): Promise<void> {
   Object.assign(world, { slotCount, limits: SPACES_LIMITS });
-  for (let i = 0; i < memberCount; i++) world.addMember();
+  for (let i = 0; i < memberCount; i++) addUnchecked(world);
   await world.enable();
   world.gossipShare = 0;
   await settle(world);
@@ -47,9 +54,10 @@ async function seventhMember(world: World, slotCount: number, spaceCount: number
   const claims = (): number =>
     world.members.reduce((sum, member) => sum + (member.spaces?.local().counts['slot: pending'] ?? 0), 0);
   const claimedBefore = claims();
-  const seventh = world.addMember();
+  const seventh = addUnchecked(world);
   world.gossipShare = 0.2;
   const { bytes } = await trafficOf(world, () => settle(world));
+  world.checkDisks();
   const owns = (slot: number): boolean => ownersIn(world, slot).includes(seventh);
   const results = {
     slots: [claims() - claimedBefore, Array.from({ length: slotCount }, (_, slot) => slot).filter(owns).length],

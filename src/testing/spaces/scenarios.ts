@@ -1,13 +1,15 @@
 /**
  * Orders of events that random faults rarely produce. Each aims at the rules that it names, and must pass with them.
  *
- * All use one slot and one space. Membership does not spread by itself here, so a member acts on a change only once the
+ * All use one slot. Membership does not spread by itself here, so a member acts on a change only once the
  * scenario tells it. A member that is added later is a better owner.
  */
 import { HearsayError } from '../../../crdts/error.ts';
 import { ownersOf } from '../../cluster/placement.ts';
+import { ROWS_MAX } from '../../protocol/spaces.ts';
 import { hex } from '../../protocol/terms.ts';
 import { stateOf } from '../../spaces/holder-list.ts';
+import type { NamesPage } from '../../spaces/operations.ts';
 import { failure } from '../failure.ts';
 import { cheapHash } from '../random.ts';
 import type { Operation } from './copy.ts';
@@ -147,7 +149,7 @@ async function hints(world: World): Promise<void> {
   const freeMs = world.limits.idleMs + 400;
   world.partition([[a, guest]]);
   await must('a sloppy write is acknowledged', world.write(guest, SPACE, set, 'quorum', true));
-  await world.sleep(freeMs);
+  await world.sleep(freeMs + 10 * 10 * world.limits.retryMs);
   world.partition([]);
   await world.write(guest, SPACE, set);
   await world.sleep(freeMs + world.limits.idleMs);
@@ -311,6 +313,63 @@ async function countingGuest(world: World): Promise<void> {
   for (const opened of [atA, atGuest]) opened.release();
 }
 
+/** A slot with more spaces than fit a page of rows or the memory is listed, fetched and handed over. */
+async function longDirectory(world: World): Promise<void> {
+  world.limits = { ...world.limits, loadedMax: 6 };
+  const [a, b] = await begin(world, 1, 2);
+  const names = Array.from({ length: ROWS_MAX + 10 }, (_, i) => `space ${1_000 + i}`);
+  for (const name of names) await must('a write is acknowledged', world.write(a, name, set, 'all'));
+  const listed: string[] = [];
+  for (let after: string | null = ''; after !== null; ) {
+    let page: NamesPage | undefined;
+    const from: string = after;
+    b.drive((spaces, now) => spaces.list('space', from, now, (_, result) => (page = result)));
+    await must(
+      'a page is listed',
+      world.until(() => page !== undefined, STEP_MS),
+    );
+    listed.push(...(page?.names ?? []));
+    after = page?.next ?? null;
+  }
+  await must('all spaces are listed', listed.join() === names.join());
+}
+
+/** Two members enable spaces at about the same time. Only one may write the first holder lists. */
+async function twoFounders(world: World): Promise<void> {
+  const members = [world.addMember(), world.addMember(), world.addMember()];
+  await world.sleep(4 * STEP_MS);
+  for (const [i, member] of members.slice(1).entries())
+    world.timeline.after(world.random.next() * 4, () =>
+      member.drive((spaces, now) => spaces.enable(2 + i, now, () => {})),
+    );
+  await world.sleep(3 * world.limits.stallMs);
+  const [copies = null, ...others] = new Set(members.map(({ spaces }) => spaces?.copies));
+  const founders = members.filter(({ spaces }) => {
+    const { 'slot: ready': readyCount = 0, 'slot: pending': pendingCount = 0 } = spaces?.local().counts ?? {};
+    return readyCount > pendingCount;
+  });
+  await must('at most one member enables spaces', others.length === 0 && founders.length <= 1);
+  if (copies === null) await world.enable();
+  else world.copies = copies;
+}
+
+/** A backup reads a space on a guest whose channel is open, but has stalled. */
+async function stalledBackup(world: World): Promise<void> {
+  const [a, guest] = await begin(world, 1, 2);
+  const atGuest = open(guest);
+  await world.sleep(STEP_MS);
+  world.network.stall(a.machine, guest.machine);
+  await isWritten(world, a, set, 'quorum');
+  world.borrow(guest, SPACE);
+  await world.sleep(STEP_MS);
+  world.network.heal();
+  await must(
+    'the space is borrowed',
+    world.until(() => world.timeline.counts.has('spaces borrowed'), STEP_MS),
+  );
+  atGuest.release();
+}
+
 const SCRIPTS = {
   'outdated-writer': outdatedWriter,
   'forgetful-witness': forgetfulWitness,
@@ -327,6 +386,9 @@ const SCRIPTS = {
   'early-leaver': earlyLeaver,
   'early-reload': earlyReload,
   'counting-guest': countingGuest,
+  'stalled-backup': stalledBackup,
+  'long-directory': longDirectory,
+  'two-founders': twoFounders,
 };
 
 export const SCENARIOS: Readonly<Record<string, (world: World) => Promise<void>>> = Object.fromEntries(

@@ -24,8 +24,19 @@ export function startWorkload(world: World, spaces: readonly string[], gapMs: nu
   const act = (): void => {
     const [member, space] = [random.pick(world.members), random.pick(spaces)];
     const operation = operationOf(random);
-    const action = random.weighted({ one: 3, quorum: 6, all: 1, sloppy: 2, read: 5, session: 3, pin: 1, leaf: 3 });
+    const action = random.weighted({
+      one: 3,
+      quorum: 6,
+      all: 1,
+      sloppy: 2,
+      read: 5,
+      borrow: 1,
+      session: 3,
+      pin: 1,
+      leaf: 3,
+    });
     if (action === 'read') void world.read(member, space);
+    else if (action === 'borrow') world.borrow(member, space);
     else if (action === 'session') world.takeSession(member, space);
     else if (action === 'sloppy') void world.write(member, space, operation, 'quorum', true);
     else if (action === 'pin') {

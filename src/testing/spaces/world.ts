@@ -1,5 +1,6 @@
 /** One simulated cluster with spaces, and what a user or an operator can do with it. */
 import { Reader } from '../../../crdts/bytes.ts';
+import { Engine } from '../../../crdts/engine.ts';
 import { shardOf } from '../../cluster/placement.ts';
 import { type CopyCount, decodeSpacesMessage, type HolderList, readList } from '../../protocol/spaces.ts';
 import { hex, type Outcome } from '../../protocol/terms.ts';
@@ -8,6 +9,7 @@ import { checkedBytes } from '../../spaces/checked.ts';
 import type { SpacesLimits } from '../../spaces/contract.ts';
 import { isServing, stateOf } from '../../spaces/holder-list.ts';
 import { keyOfSlot, LISTS } from '../../spaces/keys.ts';
+import type { Loan } from '../../spaces/quorum-reads.ts';
 import { Timeline } from '../agreement/timeline.ts';
 import type { Backup } from '../disk.ts';
 import { failure } from '../failure.ts';
@@ -315,6 +317,23 @@ export class World implements Platform {
         done(outcome);
       }),
     );
+  }
+
+  /** Reads a space as a backup of the cluster does. */
+  borrow(member: Member, space: string): void {
+    if ((member.spaces?.copies ?? null) === null) return;
+    const check = this.ledgerOf(space).beginRead(member.name);
+    const read = (loan: Loan): void => {
+      if (this.doQuorumsOverlap) check(new Engine(member.machine.disk.copyOf(space)));
+      this.timeline.count('spaces borrowed');
+      member.machine.after(0, () =>
+        member.drive((spaces, now) => {
+          loan.release();
+          spaces.tick(now);
+        }),
+      );
+    };
+    member.drive((spaces, now) => spaces.borrow(space, REQUEST_MS, now, (_, loan) => loan && read(loan)));
   }
 
   #request(kind: string, release: () => void, begin: (done: (outcome: Outcome) => void) => void): Promise<boolean> {
