@@ -9,11 +9,10 @@
  * In a cluster without a key, leaves have no tokens and get the widest rights that a leaf can have.
  */
 import type { Path } from '../../crdts/path.ts';
-import { notPermitted } from '../cluster/grants.ts';
+import { type Grant, type LeafRights, notPermitted } from '../cluster/grants.ts';
 import { REVOKED, Tokens } from '../cluster/tokens.ts';
 import type { Core } from '../sync/core.ts';
 import type { Link } from '../sync/link.ts';
-import type { RoleHooks } from './role.ts';
 
 const OUTSIDE_GRANT = [
   'OutsideGrant',
@@ -32,7 +31,7 @@ export function checkIsMember(link: Link): void {
 
 export interface LeavesParts {
   readonly core: Core;
-  readonly roleHooks: Pick<RoleHooks, 'rightsOf'>;
+  readonly roleHooks: { rightsOf(node: string, grant: Grant | null): LeafRights | null };
   readonly hangUp: (link: Link, code: string, reason: string) => void;
 }
 
