@@ -15,7 +15,7 @@ import type { Frame } from '../storage/indexeddb/rolling-log.ts';
 import type { Node } from '../node/node.ts';
 import type { ReplicatedOptions } from '../node/write.ts';
 import type { Store, SyncedOptions } from '../store/store.ts';
-import type { LeafMemory } from '../store/platform.ts';
+import type { LeafMemory } from '../store/standing.ts';
 import type { WritingHost } from '../store/store-host.ts';
 import { editOf } from './intent.ts';
 import type { OwnWrites } from './own-writes.ts';

@@ -21,7 +21,7 @@ import type { WaitOptions } from '../node/waiters.ts';
 import type { DestroyOptions, DestroyParts } from './destroying.ts';
 import type { Inspector, InspectorHost } from './inspector.ts';
 import type { Observable } from './observation.ts';
-import type { Standing } from './standing.ts';
+import type { LeafMemory, Standing } from './standing.ts';
 import type { StoreHost } from './store-host.ts';
 
 // A user's compiler reads every type that this file imports, and may not have Node's types.
@@ -32,11 +32,6 @@ export interface ServingParts {
   readonly metrics: () => Promise<string>;
   /** Leaves the cluster. Resolves to a function that closes the node, to be called after the response is sent. */
   readonly leave: (options: WaitOptions) => Promise<() => void>;
-}
-
-export interface LeafMemory {
-  /** The wall-clock time at which a member was last connected. */
-  readonly metMs: number | undefined;
 }
 
 /** A listening port. */

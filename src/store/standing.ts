@@ -14,7 +14,11 @@ import type { Node } from '../node/node.ts';
 import { type WaitOptions, Waiters } from '../node/waiters.ts';
 import type { LinkStatus } from '../protocol/terms.ts';
 import type { ReplicaStatus } from '../replica/contract.ts';
-import type { LeafMemory } from './platform.ts';
+
+export interface LeafMemory {
+  /** The wall-clock time at which a member was last connected. */
+  readonly metMs: number | undefined;
+}
 
 export interface LeafStatus {
   /** The user's writes that no member is known to have, including those of earlier runs. A batch counts as one. */

@@ -17,7 +17,7 @@ import { QUORUM_TIMEOUT_MS } from '../limits.ts';
 import type { Node } from '../node.ts';
 import { Waiters } from '../waiters.ts';
 import type { Driver } from './driver.ts';
-import { NameWatch } from './name-watch.ts';
+import type { NameWatch } from './name-watch.ts';
 import { Tunnels } from './tunnels.ts';
 import type { MemberSpacesOptions, NodeCopy, SpacesRuntime } from './contract.ts';
 
