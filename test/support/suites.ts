@@ -32,6 +32,7 @@ export const LONG: readonly string[] = files(`
   e2e/browser/console-why
   e2e/browser/agreement
   e2e/processes/agreement
+  e2e/processes/spaces
 `);
 
 /**

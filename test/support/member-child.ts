@@ -1,5 +1,5 @@
 /**
- * A member in a process of its own, for test/e2e/processes/agreement.test.ts. It opens a store with the library that it
+ * A member in a process of its own, for member-processes.ts. It opens a store with the library that it
  * is given. `[number, name, ...args]` calls a task, and `[number, result]` or `[number, null, error]` answers.
  * `['event', event]` reports to the recorder.
  */
@@ -18,6 +18,7 @@ const { open } = (await import(library)) as typeof Hearsay;
 const store = await open(JSON.parse(options) as Hearsay.OpenOptions);
 
 const TTL_MS = 600;
+const QUORUM_MS = 1_500;
 const EXPECTED = new Set<unknown>(['NoMajority', 'OutcomeUnknown', 'LeaseLost']);
 let isAdding = true;
 let isKeeping = false;
@@ -84,6 +85,24 @@ export const tasks = {
   },
   read: (key: string) => store.register(key).get(),
   agree: (key: string) => store.agreed(key).create(true, { timeoutMs: 20_000 }),
+  enableSpaces: (copies: number) => store.spaces.enable({ copies }),
+  /** Adds an element to a space's set, or removes one, on a quorum. */
+  async change(name: string, element: number, isAdded: boolean): Promise<void> {
+    await using space = await store.space(name);
+    if (!isAdded) await space.refresh('set', { r: 'quorum', timeoutMs: QUORUM_MS });
+    const set = space.with({ w: 'quorum', timeoutMs: QUORUM_MS }).set('set');
+    await (isAdded ? set.add(element) : set.remove(element));
+  },
+  async elements(name: string): Promise<unknown[]> {
+    await using space = await store.space(name);
+    await space.refresh('set', { r: 'quorum', timeoutMs: QUORUM_MS });
+    return [...space.set('set').values()];
+  },
+  placement: () => store.spaces.placement(),
+  where: (name: string) => store.spaces.where(name),
+  remove: (node: string) => store.remove(node, { isForced: true }),
+  leave: () => store.leave({ timeoutMs: 120_000 }),
+  close: () => store.close(),
   refusals: () => Object.keys(store.status().counts).filter((name) => /^refused|^bug|Malformed/.test(name)),
 };
 
