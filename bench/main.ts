@@ -5,7 +5,7 @@
  *     npm run bench -- --json             one JSON object a line: name, value, unit, limit, ok
  *     npm run bench -- --only writes      one part (several: repeat it); an unknown name lists them
  *     npm run bench -- --quick            small numbers, one round: to see that it runs, not to quote
- *     npm run bench -- --runs 10000       the size of `age`; likewise --leaves for `leaves`, and --records for `copies`
+ *     npm run bench -- --runs 10000       the size of `age`; likewise --leaves, --records (for `copies`) and --spaces
  *
  * Nothing else should run on the machine meanwhile. The exit status tells whether everything ran, not how fast it was.
  */
@@ -34,6 +34,7 @@ import { redis } from './redis.ts';
 import { scrape } from './scrape.ts';
 import { seal } from './seal.ts';
 import { quorum } from './quorum.ts';
+import { placement, spaces } from './spaces.ts';
 import { startup } from './startup.ts';
 import { turns } from './turns.ts';
 import { sets } from './sets.ts';
@@ -63,6 +64,8 @@ const GROUPS: readonly Group[] = [
   seal,
   quorum,
   agreement,
+  spaces,
+  placement,
   mesh,
   documents,
   redis,
@@ -81,6 +84,7 @@ const { values: options } = parseArgs({
     runs: { type: 'string' },
     leaves: { type: 'string' },
     records: { type: 'string' },
+    spaces: { type: 'string' },
   },
 });
 
@@ -93,7 +97,7 @@ if (groups.length > 0)
   await measure(groups, { isQuick: options.quick, rounds: options.quick ? 1 : 5, sizes: sizesOf() });
 
 function sizesOf(): Effort['sizes'] {
-  const given = (['runs', 'leaves', 'records'] as const).filter((name) => options[name] !== undefined);
+  const given = (['runs', 'leaves', 'records', 'spaces'] as const).filter((name) => options[name] !== undefined);
   const wrong = given.find((name) => !/^[1-9]\d*$/.test(options[name] ?? ''));
   if (wrong === undefined) return Object.fromEntries(given.map((name) => [name, Number(options[name])]));
   process.stderr.write(`--${wrong} must be a positive integer.\n`);
