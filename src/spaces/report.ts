@@ -26,7 +26,7 @@ export interface Move {
   /** Whether the member gains the slot, gives it up, or was removed from the cluster. */
   readonly direction: 'in' | 'out' | 'removed';
   readonly state: HolderState;
-  /** The members whose step or answer comes next. It names only unreachable ones, if there are any. */
+  /** The members whose step or answer comes next. If the move needs unreachable ones, it names only those. */
   readonly waitsFor: readonly string[];
 }
 
@@ -89,7 +89,8 @@ export function reportOf(parts: CopiesParts, copies: CopyCount): PlacementReport
 function moveOf({ owners }: CopiesParts, slot: Slot, holder: SlotHolder, holders: readonly SlotHolder[]): Move {
   const { node, state, isOwner } = holder;
   const direction = isOwner ? 'in' : owners.statusOf(node) === 'removed' ? 'removed' : 'out';
-  const others = holders.filter((other) => other !== holder);
+  // Nobody waits for a removed member: the other holders only have to note its removal.
+  const others = holders.filter((other) => other !== holder && owners.statusOf(other.node) !== 'removed');
   let awaited: readonly SlotHolder[] = [holder];
   if (direction === 'removed')
     awaited = others.filter((other) =>
@@ -101,7 +102,14 @@ function moveOf({ owners }: CopiesParts, slot: Slot, holder: SlotHolder, holders
     const unready = others.filter((other) => other.isOwner && other.state !== 'ready');
     awaited = unready.length > 0 ? unready : others.filter((other) => other.isOwner);
   }
+  const reachable = new Set(holders.filter(({ isReachable }) => isReachable).map((each) => each.node));
+  const canFinish =
+    direction === 'in'
+      ? slot.quorums?.isRead('quorum', reachable)
+      : direction === 'out' && slot.quorums?.isHandedOver(reachable);
   const unreachable = awaited.filter(({ isReachable }) => !isReachable);
-  const waitsFor = (unreachable.length > 0 ? unreachable : awaited).map((each) => each.node);
+  const isStuck = unreachable.length > 0 && !(holder.isReachable && canFinish === true);
+  const next = isStuck ? unreachable : awaited.filter(({ isReachable }) => isReachable);
+  const waitsFor = next.length > 0 ? next.map((each) => each.node) : [node];
   return { slot: slot.number, node, direction, state, waitsFor };
 }

@@ -1,6 +1,7 @@
 /** The commands for named spaces, against members in this process. Most run as shell scripts, to save process starts. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { setImmediate } from 'node:timers/promises';
 import { expect, test } from 'vitest';
 import { placementLines } from '../../../bin/commands/placement.ts';
 import { Client, type Status } from '../../../src/client/index.ts';
@@ -98,6 +99,17 @@ test('a stuck hand-over is reported and cancelled, and finishes once the lost me
   expect([left.code, left.err]).toEqual([0, expect.stringContaining('The node has left the cluster')]);
   expect(left.out).toMatch(/^placement settled$/m);
   expect(await registerOn(bob).get()).toBe('kept');
+});
+
+test('no move waits for a removed member', async () => {
+  const [ann, , , dan] = (await openCluster(4, { copies: 3 })) as [Store, Store, Store, Store];
+  const lost = dan.status().node;
+  await dan.close();
+  await new Client(urlOf(ann)).removeMember(lost, { isForced: true });
+  const awaited = new Set<string>();
+  for (let moves; (moves = ann.spaces.placement().moves).length > 0; await setImmediate())
+    for (const node of moves.flatMap(({ waitsFor }) => waitsFor)) awaited.add(node);
+  expect(awaited).not.toContain(lost);
 });
 
 test('a backup of the cluster is restored in parts', async () => {
