@@ -114,6 +114,9 @@ export interface ReportPage {
   readonly limit?: number | undefined;
 }
 
+/** The node sends nothing while it fetches spaces from their holders. */
+const CLUSTER_BACKUP_MS = 30 * 60_000;
+
 /** The node sends no events while it fetches corrupt data from other members. */
 const REPAIR_MS = 120_000;
 
@@ -258,7 +261,12 @@ export class RemoteSpace extends Keys {
 
   /** Streams a backup file: full, or the changes `since` an earlier backup. See docs/guides/BACKUP.md. */
   backup({ since, cluster, signal }: BackupOptions = {}): Promise<AsyncGenerator<Uint8Array, void>> {
-    return this.bytes('POST', '/v1/backup', { query: { cluster }, body: { since }, signal });
+    return this.bytes('POST', '/v1/backup', {
+      query: { cluster },
+      body: { since },
+      waitMs: cluster ? CLUSTER_BACKUP_MS : 0,
+      signal,
+    });
   }
 
   /** Streams the data under `prefix` as JSON Lines. The export is complete if its last line is `{"end":…}`. */
