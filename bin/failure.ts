@@ -98,11 +98,20 @@ export function failureOf(error: unknown): Failure {
   const { code, message } = error as { code?: unknown; message?: unknown };
   const text = typeof message === 'string' ? message : String(error);
   if (typeof code !== 'string') return new Failure(EXIT.failed, 'Internal', text, { cause: error });
-  const hint = code === 'Unreachable' ? unreachableHint(error as Error) : HINTS[code];
+  const hint = hintOf(code, error as Error);
   return new Failure(EXIT_OF_CODE[code] ?? EXIT.failed, code, text, {
     cause: error,
     ...(hint !== undefined && { hint }),
   });
+}
+
+function hintOf(
+  code: string,
+  error: Error & { readonly facts?: Readonly<Record<string, unknown>> },
+): string | undefined {
+  if (code === 'Unreachable') return unreachableHint(error);
+  if (code === 'NotPermitted' && error.facts?.['space'] !== undefined) return 'See: hearsay token issue --help';
+  return HINTS[code];
 }
 
 const EXIT_OF_CODE: Readonly<Record<string, number>> = {

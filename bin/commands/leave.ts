@@ -68,7 +68,7 @@ async function stall(client: Client, progress: MoveProgress, timeoutMs: number, 
     const status = await statusWithSpaces(client, signal).catch(() => undefined);
     signal.throwIfAborted();
     if (status !== undefined) {
-      progress.show(status, moveCountOf(status.spaces) + status.spaces.local.guests);
+      progress.show(status);
       const next = [moveCountOf(status.spaces), status.spaces.local.guests].join();
       if (next !== state) [state, sinceMs] = [next, performance.now()];
     }

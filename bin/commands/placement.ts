@@ -7,7 +7,7 @@ import { namerOf } from '../format.ts';
 import { note, paint, print, printJson, table } from '../output.ts';
 import { Progress } from '../progress.ts';
 import type { NodeOptions } from '../source.ts';
-import { counted, moveCountOf, spacesFacts, spacesProblemLines, unfinishedText } from '../spaces-text.ts';
+import { moveCountOf, spacesFacts, spacesProblemLines, unfinishedText } from '../spaces-text.ts';
 
 export interface PlacementOptions extends NodeOptions {
   readonly wait?: boolean;
@@ -27,7 +27,7 @@ export async function placement({ json, wait, timeout, ...options }: PlacementOp
   const unfinished = unfinishedText(status.spaces);
   if (!wait || unfinished === undefined) return;
   throw new Failure(EXIT.failed, 'Timeout', `Placement has not settled: ${unfinished}.`, {
-    hint: 'The moves continue. Run the command again to keep waiting.',
+    hint: 'Run the command again to keep waiting.',
   });
 }
 
@@ -47,7 +47,7 @@ async function settle(client: Client, isJson = false, timeoutMs = Number.POSITIV
   for (;;) {
     const status = await statusWithSpaces(client);
     if (unfinishedText(status.spaces) === undefined || performance.now() >= endMs) return status;
-    progress.show(status, moveCountOf(status.spaces));
+    progress.show(status);
     await sleep(POLL_MS);
   }
 }
@@ -58,6 +58,7 @@ const LINE_MS = 10_000;
 /** Shows the progress of moves on standard error, and says why if they are stuck. */
 export class MoveProgress implements Disposable {
   readonly #bar: Progress;
+  readonly #label: string;
   readonly #isQuiet: boolean;
   #total = 0;
   #lineMs = performance.now();
@@ -66,15 +67,17 @@ export class MoveProgress implements Disposable {
   /** With `--json`, standard error has only JSON. */
   constructor(label: string, isQuiet = false) {
     this.#bar = new Progress(label, 'moves');
+    this.#label = label;
     this.#isQuiet = isQuiet;
   }
 
-  show(status: StatusWithSpaces, left: number): void {
+  show(status: StatusWithSpaces): void {
+    const left = moveCountOf(status.spaces) + status.spaces.local.guests;
     this.#total = Math.max(this.#total, left);
     this.#bar.show(this.#total - left, this.#total);
     if (this.#isQuiet || performance.now() - this.#lineMs < LINE_MS) return;
     this.#lineMs = performance.now();
-    if (process.stderr.isTTY !== true) note(`${counted(left, 'move')} left.`);
+    if (process.stderr.isTTY !== true) note(`${this.#label}: ${unfinishedText(status.spaces) ?? 'finishing'}`);
     const [problem = ''] = spacesProblemLines(status);
     if (problem === this.#toldProblem) return;
     this.#toldProblem = problem;
