@@ -71,6 +71,7 @@ describe('TypeScript in the documents', () => {
     ['docs/guides/LIBRARY.md', '-1 1'],
     ['docs/guides/LIBRARY.md', 'user:1'],
     ['docs/guides/LIBRARY.md', 'true'],
+    ['docs/guides/SPACES.md', 'Kitchen'],
     ['docs/internals/TESTING.md', null],
   ];
 
