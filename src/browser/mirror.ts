@@ -237,7 +237,7 @@ class NotingStore extends MemoryStore implements KeyHook {
   }
 }
 
-/** Key prefix of the records of the only shard. See crdts/engine.ts. */
+/** Key prefix of the records, with the shard number 0. See crdts/engine.ts. */
 const RECORDS = 'r\0\0';
 /** Key prefix of the removal notes. See replica/removal-notes.ts. */
 const REMOVALS = 'p';

@@ -22,7 +22,8 @@
  * Adding a member replaces at most one owner per shard. Removing a member frees only its own slots. A member that owns
  * nothing has no effect.
  *
- * Nothing uses this yet: there is one shard, and every member holds it. Moving data is outside this file's scope.
+ * A shard here is a slot of spaces. src/spaces/owners.ts gives all members the same weight and zone, and
+ * src/spaces/hand-over.ts moves the data.
  *
  * Sources: Thaler, Ravishankar, *Using name-based mappings to increase hit rates* (1998); Schindelhauer, Schomaker,
  * *Weighted distributed hash tables* (2005), the logarithmic method.
@@ -46,7 +47,7 @@ export type Hash = (bytes: Uint8Array) => Uint8Array;
 const encoder = new TextEncoder();
 
 /**
- * Returns a key's shard, from 0 to `shards` − 1. `key` is the first part of a path, so a container never spans shards.
+ * Returns a key's shard, from 0 to `shards` − 1. For placement, `key` is the name of a space.
  * A cluster must never change `shards`, because that would move every key.
  */
 export const shardOf = (key: string, shards: number, hash: Hash): number =>

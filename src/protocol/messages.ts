@@ -12,7 +12,7 @@ import type { PresenceWord, Role } from './terms.ts';
  *   connection.
  * - Fields whose names start with `floors` refer to the GC watermarks: per actor, the highest dot whose tombstone may
  *   have been dropped (src/sync/watermarks.ts).
- * - `shard` is in every message about data. It is always 0, because there is only one shard.
+ * - `shard` is in every message about data. It is always 0: a named space syncs over its own channel or connection.
  */
 
 /** The protocol versions that this build supports. Only incompatible changes get a new number. */
