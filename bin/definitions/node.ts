@@ -104,7 +104,7 @@ export function defineNode(program: Command): void {
         'hearsay start --dir ./.hearsay-7718 --port 7718 --join http://127.0.0.1:7717',
         'hearsay start --host 0.0.0.0 --key-file ./key --join http://nas.lan:7717',
         'hearsay start --role leaf --token-file ./token --join http://nas.lan:7717',
-        'hearsay start --role leaf --space team:7 --token-file ./token --join http://nas.lan:7717',
+        'hearsay start --role leaf --space team:7 --token-file t --join nas.lan:7717',
       ),
     )
     .action(async (options: StartOptions) =>
