@@ -105,10 +105,11 @@ function problemOfCopies(world: World, { space, deletion, writes }: Ledger): str
   for (const leaf of world.leaves) {
     if (leaf.space !== space || !leaf.isOnline) continue;
     const [ofLeaf, ofOwner] = [leaf.machine.disk.clockOf(null), machine.disk.clockOf(space)];
-    // A leaf passes on only its own events, so it may keep some that a member has lost.
+    // A leaf passes on only its own events, so it may keep some that a member has lost. While it is parked, its clock may
+    // lack the node records of other leaves, so only writes are compared.
     const isUnsent = ({ actor, n, lostCount }: Write): boolean =>
-      lostCount === 0 && ofLeaf.has(actor, n) && !ofOwner.has(actor, n);
-    if (!leaf.isAttached || !ofLeaf.contains(ofOwner) || writes.some(isUnsent))
+      ofLeaf.has(actor, n) ? lostCount === 0 && !ofOwner.has(actor, n) : ofOwner.has(actor, n);
+    if (!leaf.isAttached || writes.some(isUnsent))
       return `${leaf.machine.name} and ${name} have different clocks of ${space}.`;
   }
   return undefined;
