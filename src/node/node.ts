@@ -629,7 +629,8 @@ export class Node {
     this.#rejectWaiters(failure);
     this.#removals.fail(failure);
     for (const link of [...this.#links.keys()]) {
-      this.#disconnect(link, 'StorageFailed', "this node's store has failed");
+      if (failure.code === 'SpaceDeleted') this.#disconnect(link, failure.code, failure.message);
+      else this.#disconnect(link, 'StorageFailed', "this node's store has failed");
     }
     if (!isClosing || lostCount > 0) this.#events.failed(failure, lostCount);
   }

@@ -134,7 +134,7 @@ export class QuorumReads {
           held = { pin, copy, sources: copy.catchUpAnew() };
         }
       } catch (error) {
-        return fail(error instanceof HearsayError ? error : new HearsayError('InternalError', String(error)));
+        return fail(error instanceof HearsayError ? error : new HearsayError('StorageFailed', String(error)));
       }
       const { copy } = held;
       if (copy.row?.digest !== digest) read.deadlineMs = context.now.monoMs + timeoutMs;

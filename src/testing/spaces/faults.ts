@@ -120,7 +120,7 @@ export class Faults {
       case 'a copy fails': {
         const opened = member.open(random.pick(this.#spaces));
         opened?.copy.end();
-        opened?.copy.parts.fail(new HearsayError('InternalError', 'A simulated failure.'));
+        opened?.copy.parts.fail(new HearsayError('StorageFailed', 'A simulated failure.'));
         return opened !== null;
       }
       case 'a space is deleted':

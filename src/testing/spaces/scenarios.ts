@@ -297,7 +297,7 @@ async function earlyReload(world: World): Promise<void> {
   await world.sleep(20);
   const other = b.open('other');
   await must('the space is unloaded', other !== null);
-  other?.copy.parts.fail(new HearsayError('InternalError', 'A simulated failure.'));
+  other?.copy.parts.fail(new HearsayError('StorageFailed', 'A simulated failure.'));
   await writing;
 }
 
