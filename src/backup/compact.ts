@@ -1,4 +1,6 @@
 /** `compact({ dir })` shrinks a store's data file to the size of its contents. */
+import { NO_BYTES } from '../../crdts/record.ts';
+import { LEAF_SPACE_KEY, savedIdentity } from '../cluster/identity.ts';
 import { hasSpaces } from '../spaces/keys.ts';
 import type { Storage } from '../storage/contract.ts';
 import { compactLmdb, type Gap, type Settle } from '../storage/lmdb/compact.ts';
@@ -31,12 +33,19 @@ export interface Compacted {
  */
 export async function compact({ dir, salvage = false }: CompactOptions): Promise<Compacted> {
   let lost: Lost | undefined;
-  const settleAll: Settle = async (store, gaps) => {
+  const settleAll: Settle = async (store, gaps, hadSpaces) => {
+    if (hadSpaces) keepBound(store);
     lost = await withSpaces(store, gaps, settle(store, gaps));
   };
   const compacted = await compactLmdb(dir, salvage ? settleAll : null);
   if (salvage) lost ??= await leaveOutCorrupt(dir);
   return { ...compacted, ...(lost !== undefined && { lost }) };
+}
+
+/** A leaf that has lost the name of its space would sync into the default space. With an empty name, `open` refuses it. */
+function keepBound(storage: Storage): void {
+  if (storage.get(LEAF_SPACE_KEY) !== undefined || hasSpaces(storage)) return;
+  if (savedIdentity(storage)?.role !== 'member') storage.put(LEAF_SPACE_KEY, NO_BYTES);
 }
 
 /** Drops corrupt records from a file whose pages are intact. Returns undefined if there are none. */

@@ -56,7 +56,7 @@ const LEAF_RUNS_MAX = 4_096;
 
 export const IDENTITY_KEY = 'midentity';
 
-/** In the store of a leaf that holds a named space: its name. The letter raises the format, so older builds refuse the store. */
+/** In the store of a leaf that holds a named space: its name, empty if lost. The letter raises the format, so older builds refuse the store. */
 export const LEAF_SPACE_KEY = 'Pb';
 
 /** The status and addresses that this node wants to advertise. */

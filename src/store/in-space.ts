@@ -57,6 +57,10 @@ function bind(storage: Storage, wanted: string | undefined): void {
   const saved = storage.get(LEAF_SPACE_KEY);
   const space = saved && decodeUtf8(saved);
   if (space === wanted || (space === undefined && storage.get(IDENTITY_KEY) === undefined)) return;
+  if (space === '') {
+    const lost = 'This store held a space whose name was lost in a salvage. Export its data, and use a new directory.';
+    throw new HearsayError('SpaceMismatch', lost, { space, wanted: wanted ?? null });
+  }
   const textOf = (name: string | undefined): string =>
     name === undefined ? 'the default space' : `the space ${JSON.stringify(name)}`;
   const text = `This store holds ${textOf(space)}, not ${textOf(wanted)}. Use one store per space.`;

@@ -1,5 +1,5 @@
 /** Backups, restores, verification and salvage of stores with spaces. */
-import { createWriteStream, readFileSync } from 'node:fs';
+import { createWriteStream, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { pipeline } from 'node:stream/promises';
 import { describe, expect, test } from 'vitest';
@@ -214,6 +214,26 @@ describe('[STORAGE] corrupt spaces', () => {
     expect((await reportOf(store, true)).findings).toEqual([]);
     await store.close();
     expect(await spacesIn(dir)).toEqual({ ...ALL, d: { k: 'd' } });
+  });
+
+  test('a leaf whose salvage has lost the name of its space syncs with no space, and stays readable', async () => {
+    const dir = temporaryDir();
+    const leaf = await openStore({ role: 'leaf', space: 'tenant', dir });
+    await leaf.batch(() => {
+      for (let i = 0; i < 200; i++) void leaf.register(`k${i}`).set('x'.repeat(200));
+    });
+    await leaf.close();
+    await compact({ dir });
+    const path = join(dir, 'data.mdb');
+    const file = readFileSync(path);
+    const pageBytes = file.readUInt32LE(48);
+    const page = file.indexOf('Pbtenant') - (file.indexOf('Pbtenant') % pageBytes);
+    writeFileSync(path, file.fill(0, page, page + pageBytes));
+    expect((await compact({ dir, salvage: true })).lost).toBeDefined();
+    for (const space of [undefined, 'other'])
+      await expect(openStore({ role: 'leaf', space, dir })).rejects.toMatchObject({ code: 'SpaceMismatch' });
+    await using reader = await openReadOnly({ dir });
+    expect(reader.register('k99').get()).toHaveLength(200);
   });
 
   test('salvage rebuilds a lost directory, and names the spaces that have lost records', async () => {

@@ -16,7 +16,8 @@ import type { Key } from '../../../crdts/store.ts';
 import { noteLeft } from '../integrity/clean-shutdown.ts';
 import type { Storage } from '../contract.ts';
 import { CorruptStorage } from '../integrity/corrupt-storage.ts';
-import { copyLmdb, DATA_FILE, emptyLog, finishLmdb, openLmdb, RECORDS } from './lmdb.ts';
+import { copyLmdb, DATA_FILE, emptyLog, finishLmdb, openLmdb, RECORDS, SPACES_FORMAT } from './lmdb.ts';
+import { FORMAT_KEY } from '../integrity/lmdb-file.ts';
 import { type DirectoryLock, lockDirectory } from './lock.ts';
 import { LogFilesOfDirectory } from '../wal/log-files.ts';
 import { giveToOwner } from './owner.ts';
@@ -39,7 +40,8 @@ export interface Gap {
   readonly end: Key;
 }
 
-export type Settle = (store: Storage, gaps: readonly Gap[]) => Promise<void> | void;
+/** `hadSpaces` is true if the original has the format of a store with keys of spaces. */
+export type Settle = (store: Storage, gaps: readonly Gap[], hadSpaces: boolean) => Promise<void> | void;
 
 /**
  * Compacts the store in `dir`. If `settle` is null, a corrupt file is rejected. Otherwise the readable data is
@@ -122,7 +124,7 @@ async function salvage(dir: string, workshop: string, settle: Settle): Promise<v
     }
     if (from.isLogCorrupt) gaps.push({ start: '', end: KEYS_END });
     await to.commit();
-    await settle(to, gaps);
+    await settle(to, gaps, Buffer.from(from.beside.get(FORMAT_KEY) ?? []).toString('latin1') === SPACES_FORMAT);
   } finally {
     await to.close();
     await from.close();

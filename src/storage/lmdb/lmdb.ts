@@ -123,10 +123,11 @@ export const RECORDS = 'records';
 const FORMAT_VERSION = 5;
 /** A store has this format until it needs a later one, so that older releases can open it. */
 const FORMAT = 'hearsay 3';
+export const SPACES_FORMAT = 'hearsay 5';
 /** The later formats, each with the first letters of the keys that need it. */
 const LATER_FORMATS = [
   { letters: 'n', format: 'hearsay 4' },
-  { letters: 'SDP', format: 'hearsay 5' },
+  { letters: 'SDP', format: SPACES_FORMAT },
 ];
 /** Stored as the format while a store is being built. */
 const UNFINISHED = 'hearsay unfinished';
