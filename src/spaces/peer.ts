@@ -177,8 +177,12 @@ export class Peer {
   #shed(): void {
     const reason = 'Slow consumer: too much is queued for this member.';
     const longest = [...this.#turns].reduce((a, b) => (b.bufferedBytes > a.bufferedBytes ? b : a), this.#control);
-    if (!(longest instanceof PeerChannel) || longest.isClosed) return this.hangUp('TooSlow', reason);
-    this.abort(longest, 'TooSlow', reason);
+    if (!(longest instanceof PeerChannel) || (longest.isClosed && longest.messages.length <= 1))
+      return this.hangUp('TooSlow', reason);
+    if (!longest.isClosed) return this.abort(longest, 'TooSlow', reason);
+    // A relayed leaf can leave a long queue behind. That must not cost the members their link.
+    this.#drop(longest);
+    this.enqueue(longest, { type: 'close', id: longest.id, code: 'TooSlow', reason });
   }
 
   /** Closes a channel, and drops the messages that it has not sent yet. */

@@ -52,6 +52,12 @@ export class Peers {
     for (const [id, asked] of this.#asked) if (asked.peer === peer) this.#end(id, null);
   }
 
+  /** Closes all channels, because the member stops. */
+  end(): void {
+    for (const peer of this.#byLink.values()) peer.closed();
+    this.deliver();
+  }
+
   at(link: LinkId): Peer | undefined {
     return this.#byLink.get(link);
   }

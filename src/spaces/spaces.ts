@@ -158,11 +158,11 @@ export class Spaces {
     lists.advance();
   }
 
-  /** Ends all copies with `error`, and drops their uncommitted writes. Make no other call afterwards. */
+  /** Ends all copies with `error`, drops their uncommitted writes, and closes the tunnels. Make no other call afterwards. */
   end(error: HearsayError): void {
     this.#copies.end(error);
     this.#reads.end(error);
-    this.#parts.peers.deliver();
+    this.#parts.peers.end();
   }
 
   // ---------------------------------------------------------------- members

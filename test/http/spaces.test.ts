@@ -403,3 +403,31 @@ test('a sharded key space stores each key in the space of its CRC-32', async () 
   // `fetch` would resolve these to routes of the default space.
   for (const name of ['', '.', '..']) expect(() => client.space(name)).toThrow("A space's name");
 });
+
+test('a member that closes ends its tunnels, so that nothing waits for them', async () => {
+  const [one, other] = await openPair();
+  const tunnel = new Tunnel((one.spaces as ApiSpaces).tunnel(idOf(other), 'http', new Uint8Array()) as Channel);
+  await one.close();
+  expect(tunnel.closedAs).toBe('Lost');
+});
+
+test('tunnels that close with long queues do not cost the members their link', async () => {
+  const [one, other] = await openPair();
+  (other.spaces as ApiSpaces).onTunnel(
+    'leaf',
+    (channel) => (channel.onMessage = (bytes) => channel.send(bytes.subarray(0, 1))),
+  );
+  const open = (): Channel | undefined => (one.spaces as ApiSpaces).tunnel(idOf(other), 'leaf', new Uint8Array());
+  const bystander = open() as Channel;
+  for (let i = 0; i < 40; i++) {
+    const channel = open();
+    for (let j = 0; j < 20; j++) channel?.send(new Uint8Array(50_000));
+    channel?.close('Lost', 'The relayed leaf has disconnected.');
+  }
+  const outcome = new Promise((resolve) => {
+    bystander.onMessage = () => resolve('answered');
+    bystander.onClose = resolve;
+  });
+  bystander.send(Uint8Array.of(1));
+  expect(await outcome).toBe('answered');
+});
