@@ -88,12 +88,20 @@ export interface ApiSpaces extends SpacesOperator {
   /** Whether this member stores a copy of the space. */
   has(name: string): boolean;
   /**
-   * Call before a token's holder writes to the space on this member. If the member does not have the space yet, it counts
+   * Call after `open`, before a token's holder writes to the space. If the member does not have the space yet, it counts
    * against the token's `spacesMax`. Throws `TooManySpaces`.
    */
   countCreation(name: string, grant: Grant): void;
-  /** Opens the space on this member, as a guest copy if it is no holder. Throws like `Store.space`. */
-  open(name: string, options?: SpacesWait): Promise<ApiSpace>;
+  /** Keeps only the names that are visible, so that other users' spaces cannot fill a slow reader's queue. */
+  watch(
+    options?: Parameters<SpacesOperator['watch']>[0],
+    isVisible?: (name: string) => boolean,
+  ): AsyncIterable<SpaceChange>;
+  /**
+   * Opens the space on this member, as a guest copy if it is no holder. It counts against `user`'s share of the loaded
+   * spaces. Throws like `Store.space`.
+   */
+  open(name: string, options?: SpacesWait, user?: string): Promise<ApiSpace>;
   /** Opens a channel to a member's `onTunnel`. `header` has at most 16 kB. Undefined if it is not connected. */
   tunnel(node: string, kind: TunnelKind, header: Uint8Array): Channel | undefined;
   /** `accept` must set the channel's callbacks before it returns. A kind without a handler is refused. */

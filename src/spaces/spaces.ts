@@ -302,11 +302,12 @@ export class Spaces {
     return pin;
   }
 
-  /** Call before a token's holder may create the space here. Throws `SpacesOff`, `InvalidSpace` or `TooManySpaces`. */
+  /** Call with the space pinned, before a token's holder may create it here. Throws `SpacesOff`, `InvalidSpace` or `TooManySpaces`. */
   countCreation(name: string, grant: Grant, now: Now): void {
     this.checkOn();
     checkSpaceName(name);
-    this.#run(now, () => countCreation(this.#parts.context, this.#parts.directory, name, grant));
+    const isUnused = (other: string): boolean => this.isServing(other) && this.#copies.get(other)?.isSpare !== false;
+    this.#run(now, () => countCreation({ ...this.#parts, isUnused }, name, grant));
   }
 
   /** Counts a caller that has given up because `pin` kept throwing `Overloaded`. */

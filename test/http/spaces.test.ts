@@ -431,3 +431,10 @@ test('tunnels that close with long queues do not cost the members their link', a
   bystander.send(Uint8Array.of(1));
   expect(await outcome).toBe('answered');
 });
+
+test('a watch of names queues only the visible ones', async () => {
+  const [store] = (await openCluster(1)) as [Store];
+  const changes = (store.spaces as ApiSpaces).watch({}, (name) => name === 'own')[Symbol.asyncIterator]();
+  for (const name of ['foreign', 'own']) await clientOf(store).space(name).register('a').set(1);
+  expect((await changes.next()).value).toEqual({ name: 'own', isDeleted: false });
+});

@@ -295,3 +295,34 @@ test('a member closes a connection with an invalid request', async () => {
   expect(await codeAfter(requestOf('team:7', 'a'.repeat(32)))).toBe('ClusterMismatch');
   expect(member.spaces.placement().local.loaded).toBe(0);
 });
+
+test('a space that was only looked at stops counting against spacesMax when its leaf has gone', async () => {
+  const [member] = await cluster();
+  const token = issueToken(key, { user: 'ann', spaces: [{ prefix: 'ann/', mode: 'write' }], spacesMax: 1 });
+  const leaf = await openLeaf(member, 'ann/typo', { token });
+  await leaf.synced();
+  const write = () => new Client(member.address as string, { token }).space('ann/1').register('a').set(1);
+  expect(await outcomeOf(write())).toBe('TooManySpaces');
+  await leaf.close();
+  await until(() => member.status().spaceLeaves?.attached === 0);
+  expect(await outcomeOf(write())).toBe('ok');
+});
+
+test('one user keeps at most a quarter of the loaded spaces open', async () => {
+  const [member] = await cluster(1, { limits: { loadedMax: 4 } });
+  const tokenOf = (user: string): string => issueToken(key, { user, spaces: [{ prefix: 'team:', mode: 'read' }] });
+  const statusOf = async (user: string, space: string, timeoutMs = 30_000): Promise<number> => {
+    const headers = { authorization: `Bearer ${tokenOf(user)}` };
+    const response = await fetch(`${member.address}/v1/spaces/${space}/keys/a?timeoutMs=${timeoutMs}`, { headers });
+    await response.text();
+    return response.status;
+  };
+  const leaf = await openLeaf(member, 'team:1', { token: tokenOf('ann') });
+  await leaf.synced();
+  expect(await statusOf('ann', 'team:1')).toBe(404);
+  expect(await statusOf('ann', 'team:2', 1)).toBe(503);
+  expect(await statusOf('bob', 'team:2')).toBe(404);
+  await leaf.close();
+  await until(() => member.status().spaceLeaves?.attached === 0);
+  expect(await statusOf('ann', 'team:2')).toBe(404);
+});

@@ -8,7 +8,7 @@ import { type SpacesSummary, summarize } from '../../spaces/summary.ts';
 import type { ApiSpaces, SpaceChange } from '../api-spaces.ts';
 import { coversSpace } from '../callers.ts';
 import { TIMEOUT_PARAMETER } from '../demands.ts';
-import { type Answer, type Call, type Caller, isWrite, json, type Route, type ServerEvent } from '../route.ts';
+import { type Answer, type Call, isWrite, json, type Route, type ServerEvent } from '../route.ts';
 import { BOOLEAN, COUNT, ID, integer, list, object, oneOf, orNull, type Schema, table, TEXT } from '../schema.ts';
 
 /** Returns the route as it is served under `/v1/spaces/{name}/`. The pipeline gives its handler that space as the store. */
@@ -167,8 +167,8 @@ export const SPACES_ROUTES: readonly Route[] = [
     answer: { type: 'events', events: { change: object({ name: TEXT, isDeleted: BOOLEAN }) } },
     codes: ['SpacesOff', 'StorageReadOnly'],
     handle: (call) => {
-      const changes = spacesOf(call).watch({ prefix: call.query.text('prefix'), signal: call.signal() });
-      return { events: visibleChanges(changes, call.caller) };
+      const options = { prefix: call.query.text('prefix'), signal: call.signal() };
+      return { events: eventsOf(spacesOf(call).watch(options, (name) => coversSpace(call.caller, name))) };
     },
   },
   {
@@ -235,7 +235,6 @@ function rangesOf(rights: readonly SpaceRight[], prefix: string): NameRange[] {
 
 const byBytes = (a: string, b: string): number => Buffer.compare(encodeUtf8(a), encodeUtf8(b));
 
-async function* visibleChanges(changes: AsyncIterable<SpaceChange>, caller: Caller): AsyncGenerator<ServerEvent> {
-  for await (const { name, isDeleted } of changes)
-    if (coversSpace(caller, name)) yield { event: 'change', data: { name, isDeleted } };
+async function* eventsOf(changes: AsyncIterable<SpaceChange>): AsyncGenerator<ServerEvent> {
+  for await (const { name, isDeleted } of changes) yield { event: 'change', data: { name, isDeleted } };
 }

@@ -63,12 +63,12 @@ function storeHint(request: SpaceRequest): Promise<Answer> {
 /** Keeps the space open until the handler has returned, or its stream has ended. */
 async function answerHere({ spaces, space, route, call }: SpaceRequest, isHint: boolean): Promise<Answer> {
   const outer = call.signal();
-  const opened = await spaces.open(space, { timeoutMs: call.query.number('timeoutMs'), signal: outer });
+  const { token } = call.caller;
+  const opened = await spaces.open(space, { timeoutMs: call.query.number('timeoutMs'), signal: outer }, token?.user);
   const release = (): void => opened.release();
   const isStream = route.answer.type === 'events' || route.answer.type === 'bytes';
   const life = isStream ? new StreamLife(outer, release) : undefined;
   try {
-    const { token } = call.caller;
     if (token !== null && isWrite(route)) spaces.countCreation(space, token);
     const answer = await route.handle({ ...call, store: opened.store, isHint, signal: () => life?.signal ?? outer });
     if (life === undefined) return answer;

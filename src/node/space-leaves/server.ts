@@ -181,7 +181,6 @@ export class SpaceLeafServer {
 
   async #attach(inner: Connection, visitor: Visitor): Promise<void> {
     const { space, address, proof } = visitor;
-    if (proof !== undefined) this.#spaces.countCreation(space, proof.grant);
     const visit: Visit = { ...visitor, number: FIRST_NUMBER + this.#visitCount++, sinceMs: Date.now() };
     let isAnswered = false;
     let missed: [code: string, reason: string] | undefined;

@@ -33,6 +33,7 @@ import { NameWatch } from './name-watch.ts';
 import { type AcceptTunnel, headerOf } from './tunnels.ts';
 import type { AttachedLeaf, ClusterSource, MemberSpacesOptions, NodeCopy } from './contract.ts';
 import { RunningSpaces, SLOW_TIMEOUT_MS } from './running-spaces.ts';
+import { UserPins } from './user-pins.ts';
 
 export class MemberSpaces implements ApiSpaces {
   readonly running: RunningSpaces;
@@ -42,10 +43,12 @@ export class MemberSpaces implements ApiSpaces {
   readonly #node: Node;
   /** The number of pins by name. */
   readonly #pins = new Map<string, number>();
+  readonly #userPins: UserPins;
 
   constructor(options: MemberSpacesOptions) {
     this.#options = options;
     this.#node = options.node;
+    this.#userPins = new UserPins(options.limits.loadedMax);
     this.running = new RunningSpaces(options);
   }
 
@@ -118,13 +121,15 @@ export class MemberSpaces implements ApiSpaces {
 
   watch(
     options: { readonly prefix?: string | undefined; readonly signal?: AbortSignal | undefined } = {},
+    isVisible: (name: string) => boolean = () => true,
   ): AsyncIterable<SpaceChange> {
     checkOptions(options, ['prefix'], ['signal']);
     const { prefix = '', signal } = options;
     checkPart('prefix', prefix);
     this.running.on();
     const abort = (): void => watch.end();
-    const watch: NameWatch = new NameWatch(prefix, () => {
+    const isWanted = (name: string): boolean => name.startsWith(prefix) && isVisible(name);
+    const watch: NameWatch = new NameWatch(isWanted, () => {
       this.running.watches.delete(watch);
       signal?.removeEventListener('abort', abort);
     });
@@ -210,22 +215,22 @@ export class MemberSpaces implements ApiSpaces {
     this.running.on().call((machine, at) => machine.countCreation(name, grant, at));
   }
 
-  async open(name: string, options: SpacesWait = {}): Promise<ApiSpace> {
+  async open(name: string, options: SpacesWait = {}, user?: string): Promise<ApiSpace> {
     checkOptions(options);
-    return this.#pin(name, options, (copy, release) => copy.open(release));
+    return this.#pin(name, { ...options, user }, (copy, release) => copy.open(release));
   }
 
   /**
    * Syncs a leaf with a space, which stays loaded until the connection ends. Rejects like `open`, or with
-   * `HoldersChanged` unless this member is a serving holder; the caller must then close the connection. The connection's
-   * callbacks are set only when this resolves.
+   * `TooManySpaces`, or with `HoldersChanged` unless this member is a serving holder; the caller must then close the
+   * connection. The connection's callbacks are set only when this resolves.
    */
   attachLeaf(name: string, connection: Connection, proven: Proven | undefined): Promise<AttachedLeaf> {
-    return this.#pin(name, {}, (copy, release) => {
-      if (!this.running.on().machine.isServing(name)) {
-        release();
+    const grant = proven?.grant;
+    return this.#pin(name, { user: grant?.user }, (copy, release) => {
+      if (!this.running.on().machine.isServing(name))
         throw new HearsayError('HoldersChanged', 'This member does not serve the space now. Connect again.');
-      }
+      if (grant !== undefined) this.countCreation(name, grant);
       const attached = copy.attachLeaf(connection, proven);
       const { onClose } = connection;
       connection.onClose = (code, reason) => {
@@ -236,30 +241,32 @@ export class MemberSpaces implements ApiSpaces {
     });
   }
 
-  /** Loads a space, and calls `use` before anything else can happen to it. */
+  /** Loads a space, and calls `use` before anything else can happen to it. If `use` throws, the pin is released. */
   async #pin<Result>(
     name: string,
-    options: SpacesWait,
+    options: SpacesWait & { readonly user?: string | undefined },
     use: (copy: NodeCopy, release: () => void) => Result,
   ): Promise<Result> {
     checkSpaceName(name);
-    const { timeoutMs = QUORUM_TIMEOUT_MS, signal } = options;
+    const { timeoutMs = QUORUM_TIMEOUT_MS, signal, user } = options;
     const driver = await this.running.whenOn(options);
     let result: Result | undefined;
     let refusal: unknown;
     const attempt = (): boolean => {
+      let release: (() => void) | undefined;
       try {
+        if (user !== undefined) this.#userPins.check(user, name);
         const pin = driver.call((machine, at) => machine.pin(name, at));
-        this.#pins.set(name, (this.#pins.get(name) ?? 0) + 1);
-        result = use(pin.running as NodeCopy, () => {
-          const count = (this.#pins.get(name) ?? 0) - 1;
-          if (count > 0) this.#pins.set(name, count);
-          else this.#pins.delete(name);
+        this.#countPin(name, user, 1);
+        release = () => {
+          this.#countPin(name, user, -1);
           driver.machine.setNow(now());
           pin.release();
-        });
+        };
+        result = use(pin.running as NodeCopy, release);
         return true;
       } catch (error) {
+        release?.();
         if (!hasCode(error, ['Overloaded'])) throw error;
         refusal = error;
         return false;
@@ -268,6 +275,13 @@ export class MemberSpaces implements ApiSpaces {
     if (await this.running.until(attempt, { timeoutMs, signal })) return result as Result;
     driver.machine.countOverload();
     throw refusal;
+  }
+
+  #countPin(name: string, user: string | undefined, change: 1 | -1): void {
+    const count = (this.#pins.get(name) ?? 0) + change;
+    if (count > 0) this.#pins.set(name, count);
+    else this.#pins.delete(name);
+    if (user !== undefined) this.#userPins.add(user, name, change);
   }
 
   tunnel(node: string, kind: TunnelKind, header: Uint8Array): Channel | undefined {

@@ -8,20 +8,20 @@ const NAMES_MAX = 100_000;
 type Result = IteratorResult<SpaceChange, undefined>;
 
 export class NameWatch implements AsyncIterableIterator<SpaceChange> {
-  readonly #prefix: string;
+  readonly #isWanted: (name: string) => boolean;
   readonly #ended: () => void;
   /** Whether each space is deleted, oldest change first. */
   readonly #changes = new Map<string, boolean>();
   #readers: (() => void)[] = [];
   #state: 'open' | 'ended' | HearsayError = 'open';
 
-  constructor(prefix: string, ended: () => void) {
-    this.#prefix = prefix;
+  constructor(isWanted: (name: string) => boolean, ended: () => void) {
+    this.#isWanted = isWanted;
     this.#ended = ended;
   }
 
   changed(name: string, isDeleted: boolean): void {
-    if (!name.startsWith(this.#prefix)) return;
+    if (!this.#isWanted(name)) return;
     if (this.#changes.set(name, isDeleted).size <= NAMES_MAX) return this.#wake();
     const text = `More than ${NAMES_MAX} spaces changed while the watch was not read. List the spaces and watch again.`;
     this.end(new HearsayError('Overloaded', text, { limit: NAMES_MAX }));
