@@ -58,6 +58,7 @@ export class World implements Platform {
   /** While it is set, it counts the messages between members and their bytes, by type. */
   traffic: Map<string, { count: number; bytes: number }> | null = null;
   readonly #seed: number;
+  readonly #removed = new Set<string>();
   #generatorCount = 0;
   #memberCount = 0;
 
@@ -157,6 +158,7 @@ export class World implements Platform {
     member.setStatus(node, this.members.length === 0 ? 'up' : 'joining');
     this.timeline.note(`${name} joins as ${node}`);
     this.members.push(member);
+    this.#noteOrphans();
     member.start();
     return member;
   }
@@ -214,8 +216,13 @@ export class World implements Platform {
   /** A member is removed, and rejoins at once under a new id, with its data. */
   rejoin(member: Member): void {
     const before = member.node;
-    for (const end of member.links.values()) end.close();
+    const hangUp = (): void => {
+      for (const end of member.links.values()) end.close();
+    };
+    hangUp();
     member.machine.after(0, () => {
+      // A link may have been dialled in between.
+      hangUp();
       this.#giveUp(member);
       member.node = hex(this.random.bytes(16));
       this.timeline.note(`${member.name} rejoins as ${member.node}`);
@@ -226,6 +233,8 @@ export class World implements Platform {
 
   /** Reads promise nothing about the writes whose only serving holder is removed. */
   #giveUp(member: Member): void {
+    this.#removed.add(member.node);
+    this.#noteOrphans();
     for (const { space, writes } of this.ledgers.values()) {
       const others = this.members.filter((other) => other !== member && this.#isServing(other, space));
       for (const write of this.#isServing(member, space) ? writes : [])
@@ -233,6 +242,15 @@ export class World implements Platform {
           !others.some(({ machine }) => machine.disk.clockOf(space).has(write.actor, write.n)) &&
           (write.isOnQuorum || write.isEverywhere);
     }
+  }
+
+  /** A member whose list has only removed serving holders may start the slot anew, whatever the others do. */
+  #noteOrphans(): void {
+    for (const member of this.#removed.size === 0 ? [] : this.members)
+      for (let slot = 0; slot < this.slotCount; slot++) {
+        const serving = this.listOn(member, slot).filter(({ state }) => isServing(state));
+        if (serving.length > 0 && serving.every(({ node }) => this.#removed.has(node))) this.doQuorumsOverlap = false;
+      }
   }
 
   /** Starts draining. The member leaves once it has handed everything over. Returns false if it is refused. */
