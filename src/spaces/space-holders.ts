@@ -17,6 +17,7 @@ import type { Level, SyncState } from '../protocol/terms.ts';
 import type { Links } from '../replica/links.ts';
 import type { Quorum, RequestKind, SpaceRules } from '../sync/holders.ts';
 import type { Link } from '../sync/link.ts';
+import { isBelow } from '../sync/watermarks.ts';
 import type { SlotView } from './contract.ts';
 import { countIn, type Quorums } from './holder-list.ts';
 
@@ -171,6 +172,21 @@ export class SpaceHolders implements SpaceRules {
     for (const { link, sender } of this.#links.awake)
       if (sender.hasRound && link.peer.behind.has(actor, n)) return true;
     return false;
+  }
+
+  /**
+   * ⚑ guest-round: a copy that has missed a dropped tombstone may have learned of the delete from a read. Only the causal
+   * context of that record then says what the deleted write had replaced, and a round does not send it. A serving holder
+   * has the delete already. Any other member would gain the write without its effect.
+   *
+   * Without a link to a serving holder, only the GC watermarks decide, so that hints can still be stored.
+   */
+  postponesRound(node = ''): boolean {
+    const engine = this.#engine;
+    if (this.#isLeaf || this.#isServing(this.#identity.node) || this.#isServing(node)) return false;
+    if (!this.#quorums?.serving.size || !engine.hasCausalContext) return false;
+    const canCatchUp = [...this.#links.members].some(({ info }) => this.#isServing(info?.node ?? ''));
+    return canCatchUp || isBelow(engine.causalContext, engine.watermarks);
   }
 
   /**

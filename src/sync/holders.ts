@@ -46,6 +46,8 @@ export interface SpaceRules extends Holders {
   isGuest(): boolean;
   /** Asks for links to the other holders, which are closed while the space is idle. */
   demand(isSloppy?: boolean): void;
+  /** Whether a round to this peer must wait until this replica has caught up. */
+  postponesRound(node: string | undefined): boolean;
   /** Whether a tombstone must stay although every holder has it. */
   keeps(tombstone: Dot): boolean;
   /**

@@ -219,6 +219,7 @@ export class Sender {
   #begin(now: Now, core = this.#core): void {
     this.#roundMs = Number.POSITIVE_INFINITY;
     if (!this.#isMissingSomething()) return this.rest();
+    if (core.space?.postponesRound(this.#link.info?.node)) return this.learned(now);
     const target = this.#link.peer.behind.minus(this.#walked);
     this.#isRoundKept = target.dotCount > PROMPT_DOTS_MAX;
     this.#round = beginRound(core, { link: this.#link, outbox: this.#outbox }, target, this.#changedMax, now);

@@ -370,6 +370,40 @@ async function stalledBackup(world: World): Promise<void> {
   atGuest.release();
 }
 
+/** guest-round: a guest learns of a delete from a read, and then meets a newcomer that has the overwritten value. */
+async function readingGuest(world: World): Promise<void> {
+  const [a, outdated, reader, remover, x] = await begin(world, 1, 5);
+  const opened = [open(a), open(reader), open(outdated), open(remover)] as const;
+  const [atA, atReader] = opened;
+  const syncing = async (...members: Member[]): Promise<void> => {
+    world.partition([members]);
+    await world.sleep(2 * STEP_MS);
+  };
+  atA.copy.write(set);
+  await syncing(a, outdated, reader);
+  await syncing(a, reader);
+  atA.copy.write(set);
+  await world.sleep(STEP_MS);
+  await syncing(a, remover);
+  await isWritten(world, remover, remove, 'quorum');
+  await hasNoTombstone(world, atA);
+  // These keep the round busy until the read is answered.
+  for (let i = 0; i < 30; i++) atA.copy.write((store) => store.register(`z ${i}`).set(new Uint8Array(30_000)));
+  const { path } = world.ledgerOf(SPACE).writes[0] as Write;
+  world.partition([[a, reader]]);
+  const read = world.read(reader, SPACE);
+  await must(
+    'the answer removes the value',
+    world.until(() => atReader.copy.replica.engine.read(path).entries.length === 0, 2_000, 0.2),
+  );
+  world.partition([]);
+  x.hear(a);
+  await syncing(x, outdated);
+  await syncing(x, reader);
+  await read;
+  for (const { release } of opened) release();
+}
+
 const SCRIPTS = {
   'outdated-writer': outdatedWriter,
   'forgetful-witness': forgetfulWitness,
@@ -380,6 +414,7 @@ const SCRIPTS = {
   hints,
   'draining-alone': drainingAlone,
   'slow-guest': slowGuest,
+  'reading-guest': readingGuest,
   'sleeping-leaf': sleepingLeaf,
   'forgotten-delete': forgottenDelete,
   'rolled-back': rolledBack,
