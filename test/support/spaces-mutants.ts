@@ -88,7 +88,11 @@ export const SPACES_MUTANTS: readonly SpacesMutant[] = [
     'this.#quorums?.ready',
   ]),
   mutant('ghost-round', 'slow-guest', 'Back', ['spaces/space-holders', 'sender.hasRound', 'false']),
-  mutant('guest-round', 'reading-guest', 'Back', ['sync/sender', 'core.space?.postponesRound(this.#link.info?.node)', 'false']),
+  mutant('guest-round', 'reading-guest', 'Back', [
+    'sync/sender',
+    'core.space?.postponesRound(this.#link.info?.node)',
+    'false',
+  ]),
   mutant(
     'floors-travel',
     'sleeping-leaf',

@@ -27,9 +27,7 @@ export function Compare({ members }: { readonly members: readonly Member[] }): V
     html`<select aria-label=${label} value=${pair[i]} onChange=${(event: Event) => setChosen(pair.with(i, typedIn(event)))}>
       ${current.map((member) => html`<option value=${member.node}>${nameOf(member)}${member.isSelf && ' (this node)'}</option>`)}
     </select>`;
-  const obstacle = isAdmin
-    ? current.length < 2 && 'Only one member holds this data'
-    : 'Comparing needs an admin token';
+  const obstacle = isAdmin ? current.length < 2 && 'Only one member holds this data' : 'Comparing needs an admin token';
   return html`<section class="card stack" aria-label="Compare members">
     <header>
       <h2>Compare members</h2>

@@ -16,9 +16,14 @@ export function WhyPage({ params }: PageProps): VNode {
   const { client, rights } = useSession();
   const { data: members, error } = usePoll((signal) => client.members({ signal }), MEMBERS_MS);
   const { space } = params;
-  const { data: location } = usePoll(async (signal) => (space ? client.spaces.where(space, { signal }) : undefined), MEMBERS_MS);
+  const { data: location } = usePoll(
+    async (signal) => (space ? client.spaces.where(space, { signal }) : undefined),
+    MEMBERS_MS,
+  );
   // Only the holders of a named space can be compared.
-  const holders = space ? location && members?.filter(({ node }) => location.holders.some((each) => each.node === node)) : members;
+  const holders = space
+    ? location && members?.filter(({ node }) => location.holders.some((each) => each.node === node))
+    : members;
   const place = placeOf(params);
   const prefix = params['prefix'] ?? rights.prefixes?.[0] ?? '';
   const explain = (event: Event): void => {
