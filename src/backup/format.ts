@@ -202,7 +202,16 @@ function clockText(clock: Clock): string {
  * truncated.
  */
 export async function* readBackup(source: AsyncIterable<Uint8Array>, name: string): AsyncGenerator<BackupPiece> {
-  const bytes = new Pull(source);
+  const chunks = source[Symbol.asyncIterator]();
+  try {
+    yield* readPieces(new Pull(chunks), name);
+  } finally {
+    // Closes the file if the caller stops early, or the backup is corrupt.
+    await chunks.return?.();
+  }
+}
+
+async function* readPieces(bytes: Pull, name: string): AsyncGenerator<BackupPiece> {
   await readLine(bytes, name);
   let check: Uint8Array = new Uint8Array(CHECK_BYTES);
   for (let lastType = ''; ; ) {
@@ -338,8 +347,8 @@ class Pull {
   #length = 0;
   at = 0;
 
-  constructor(source: AsyncIterable<Uint8Array>) {
-    this.#source = source[Symbol.asyncIterator]();
+  constructor(source: AsyncIterator<Uint8Array>) {
+    this.#source = source;
   }
 
   /** Returns null if fewer than `count` bytes remain. */

@@ -291,6 +291,22 @@ describe('[BACKUP] of a store that is written to', () => {
 });
 
 describe('[BACKUP] files', () => {
+  test('the source is closed if the reader stops at the header, or finds no backup', async () => {
+    const store = await openStore({ storage: 'memory' });
+    let closedCount = 0;
+    async function* closing(bytes: AsyncIterable<Uint8Array> | Iterable<Uint8Array>): AsyncGenerator<Uint8Array> {
+      try {
+        yield* bytes;
+      } finally {
+        closedCount++;
+      }
+    }
+    for await (const { type } of readBackup(closing(store.backup()), 'whole')) if (type === 'header') break;
+    const foreign = readBackup(closing([new Uint8Array(100), new Uint8Array(100)]), 'foreign');
+    await expect(foreign.next()).rejects.toMatchObject({ code: 'BackupForeign' });
+    expect(closedCount).toBe(2);
+  });
+
   async function prepared() {
     const dir = temporaryDir();
     const store = await openStore({ dir: join(dir, 'a') });
