@@ -12,6 +12,7 @@ import { keyOfRow, keyOfSlotRow } from '../../src/spaces/rows.ts';
 import { StoredSpaces } from '../../src/spaces/stored.ts';
 import { openLmdb } from '../../src/storage/lmdb/lmdb.ts';
 import { sha256 } from '../../src/system/hash.ts';
+import { eventually } from '../support/eventually.ts';
 import { allSettled, openCluster, openMember } from '../support/spaces.ts';
 import { afterEachTidy, openStore, temporaryDir, until } from '../support/stores.ts';
 
@@ -143,7 +144,7 @@ describe('[BACKUP] of the cluster', () => {
     // Only the GC watermarks then tell of the deletes.
     for (const name of NAMES) {
       await using space = await m1.space(name);
-      while ((await space.inspect().pending()).items.length > 0) await space.synced();
+      await eventually(async () => expect((await space.inspect().pending()).items).toEqual([]));
     }
     await allSettled([m0, m1, m2]);
     const file = await saved(m0.spaces.backup());
