@@ -351,19 +351,20 @@ export class Spaces {
 
   // ---------------------------------------------------------------- leaving
 
-  /**
-   * Starts or stops giving up all slots. Throws `LeaveFailed` if fewer members would remain than each space needs.
-   * Wait for `isHandedOver` before leaving the cluster.
-   */
-  drain(isDraining: boolean, now: Now): void {
+  /** Throws `LeaveFailed` if fewer members would remain than each space needs. */
+  checkDrain(): void {
     const { context, owners } = this.#parts;
     const required = this.copies === 'all' ? 1 : (this.copies ?? 0);
     const remaining = owners.candidates.filter((node) => node !== context.node).length;
-    if (isDraining && remaining < required) {
-      const text = `Each space needs ${required} members, but only ${remaining} would remain. Add a member first.`;
-      throw new HearsayError('LeaveFailed', text, { required, remaining });
-    }
-    this.#run(now, () => owners.drain(isDraining));
+    if (remaining >= required) return;
+    const text = `Each space needs ${required} members, but only ${remaining} would remain. Add a member first.`;
+    throw new HearsayError('LeaveFailed', text, { required, remaining });
+  }
+
+  /** Starts or stops giving up all slots. Throws like `checkDrain`. Wait for `isHandedOver` before leaving the cluster. */
+  drain(isDraining: boolean, now: Now): void {
+    if (isDraining) this.checkDrain();
+    this.#run(now, () => this.#parts.owners.drain(isDraining));
   }
 
   /** ⚑ leave-spaces: whether this member holds no slot, and the holders have everything that it still stores. */

@@ -94,6 +94,8 @@ export async function open(options: OpenOptions): Promise<Store> {
     },
     standing: () => spaces?.standing,
     leaving: async (given, leave) => {
+      // A member that cannot leave keeps its vote.
+      spaces?.member.running.driver?.machine.checkDrain();
       const handing = agreement?.operator.handOver(given);
       const rest = handing ? await handing : given;
       await (spaces?.member.leave(rest, leave) ?? leave(rest));

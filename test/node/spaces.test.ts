@@ -414,6 +414,16 @@ describe('in a cluster', () => {
     await using(a, 'a', (space) => space.with({ w: 2 }).register('x').set(1));
   });
 
+  test('a voter that is needed for the copies keeps its vote when it tries to leave', async () => {
+    const stores = await openCluster(4, { copies: 4, each: () => ({ dir: temporaryDir() }) });
+    const [a] = stores as [Store];
+    await a.agreement.init();
+    const { voters } = a.agreement.status();
+    const voter = stores.find((store) => idOf(store) === voters[0]?.node) as Store;
+    await expect(voter.leave()).rejects.toMatchObject({ code: 'LeaveFailed', facts: { required: 4, remaining: 3 } });
+    expect(voter.agreement.status().voters.map(({ node }) => node)).toContain(idOf(voter));
+  });
+
   test('a leave that runs out of time is undone', async () => {
     const [a, b] = (await openCluster(2, { copies: 1 })) as [Store, Store];
     await b.close();
