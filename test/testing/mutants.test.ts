@@ -60,7 +60,11 @@ function mutated({ rule, without, patches }: Mutant, file: string): string {
   return source;
 }
 
-/** `hearsay/testing` and all below it, with the rule left out. */
+/** Only what the tests call is bundled, because each mutant is built and compiled anew. */
+const SIMULATOR = "export { simulate } from './simulate.ts'; export { SCRIPTS } from './scripts.ts';";
+const RULE_SCRIPTS = "export * from './rule-scripts.ts';";
+
+/** The simulator and all below it, with the rule left out. */
 async function load<Module = typeof testing>(mutant: Mutant, name: string): Promise<Module> {
   const files = new Set(mutant.patches.map(({ file }) => file));
   const plugin: Plugin = {
@@ -76,7 +80,7 @@ async function load<Module = typeof testing>(mutant: Mutant, name: string): Prom
   const outfile = join(folder, `${name}.mjs`);
   await build({
     absWorkingDir: root,
-    entryPoints: [mutant.ruled === undefined ? 'src/testing/index.ts' : 'src/testing/rule-scripts.ts'],
+    stdin: { contents: mutant.ruled === undefined ? SIMULATOR : RULE_SCRIPTS, resolveDir: join(root, 'src/testing') },
     bundle: true,
     platform: 'node',
     format: 'esm',
