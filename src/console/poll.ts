@@ -1,5 +1,5 @@
 /** Loads data for a component, once or repeatedly. One request runs at a time, and none starts in a hidden tab. */
-import { useEffect, useRef, useState } from 'preact/hooks';
+import { useEffect, useMemo, useState } from 'preact/hooks';
 
 export interface Polled<Data> {
   /** The last result. It stays while later loads fail. Undefined until the first result for the current `inputs`. */
@@ -25,8 +25,9 @@ export function usePoll<Data>(
     inputs,
   });
   const [round, setRound] = useState(0);
-  const latest = useRef(load);
-  latest.current = load;
+  // One per set of inputs: the loop for the old ones runs until the effect ends it, and must not call the new `load`.
+  const latest = useMemo(() => ({ load }), inputs);
+  latest.load = load;
   const isCurrent = (other: readonly unknown[]): boolean => inputs.every((input, i) => Object.is(input, other[i]));
 
   useEffect(() => {
@@ -39,7 +40,7 @@ export function usePoll<Data>(
       }
       let waitMs = everyMs;
       try {
-        const data = await latest.current(signal);
+        const data = await latest.load(signal);
         if (!signal.aborted) setState({ inputs, data });
       } catch (thrown) {
         const error = thrown as Error & { code?: string };
