@@ -116,7 +116,8 @@ describe('the package', () => {
     expect(succeeded, all).toBe(true);
   });
 
-  test('has types that resolve for every ESM consumer (are the types wrong?)', async () => {
+  // It takes half a minute. CI compiles a consumer of the installed package instead.
+  test.runIf(isExhaustive)('has types that resolve for every ESM consumer (are the types wrong?)', async () => {
     const options = ['--profile', 'esm-only', '--no-definitely-typed', '--no-emoji', '--no-color', '--format', 'ascii'];
     const { succeeded, all } = await run(repository, tool('attw'), [packed.file, ...options]);
     expect(succeeded, all).toBe(true);
