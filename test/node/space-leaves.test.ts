@@ -169,6 +169,11 @@ test('a leaf follows its space to a new holder without a warning, and loses no w
   later(() => clearInterval(timer));
   const second = await openMember({ key }, [first]);
   await allSettled([first, second]);
+  for (const [i, leaf] of leaves.entries()) {
+    // A space that has moved tells its leaf the new address. The others may move faster than their leaves reconnect.
+    if (first.spaces.where(NAMES[i] as string).holders[0]?.node !== idOf(second)) leaf.join(second.address as string);
+    else await eventually(() => expect(leaf.status().members.map(({ node }) => node)).toEqual([idOf(second)]));
+  }
   await first.leave({ timeoutMs: 50_000 });
   clearInterval(timer);
   for (const [i, leaf] of leaves.entries()) {
