@@ -18,7 +18,7 @@ export interface WriteOptions extends PlaceOptions {
 
 interface Written {
   readonly dots: readonly string[];
-  /** A counter's sum. A member that is no holder of the space does not know it. */
+  /** A counter's sum. It is unknown on a member that does not hold the space. */
   readonly value?: Json;
   readonly isSloppy?: boolean;
 }

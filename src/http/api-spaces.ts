@@ -98,7 +98,7 @@ export interface ApiSpaces extends SpacesOperator {
     isVisible?: (name: string) => boolean,
   ): AsyncIterable<SpaceChange>;
   /**
-   * Opens the space on this member, as a guest copy if it is no holder. It counts against `user`'s share of the loaded
+   * Opens the space on this member, as a guest copy if it is not a holder. It counts against `user`'s share of the loaded
    * spaces. Throws like `Store.space`.
    */
   open(name: string, options?: SpacesWait, user?: string): Promise<ApiSpace>;

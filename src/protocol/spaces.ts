@@ -69,7 +69,7 @@ export interface Fence {
  *     pull    the directories differ; neither side involves further holders
  *     live    a guest copy is in use; the holder keeps the space loaded and sends its changes
  *     offer   a guest copy hands over its data; the holder sends no records back
- *     hint    a sloppy write asks a member that is no holder to keep a copy
+ *     hint    a sloppy write asks a member that is not a holder to keep a copy
  */
 export const CHANNEL_KINDS = ['sync', 'pull', 'live', 'offer', 'hint'] as const;
 export type ChannelKind = (typeof CHANNEL_KINDS)[number];

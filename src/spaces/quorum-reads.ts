@@ -73,7 +73,7 @@ export class QuorumReads {
     return lists.isListed(slot) && lists.isVerified(slot) ? [context.node] : [];
   }
 
-  /** This member's own rows are included, even if it is no holder. Fails with `QuorumNotReached`. */
+  /** This member's own rows are included, even if it is not a holder. Fails with `QuorumNotReached`. */
   rows(slot: Slot, after: string, deadlineMs: number, done: Done<QuorumRows>): void {
     const { context, directory, peers } = this.#parts;
     let retryMs = 0;

@@ -113,7 +113,7 @@ test('a member creates at most spacesMax spaces for a user, also after a restart
   await (await openLeaf(member, 'ann/4', { token })).synced();
 });
 
-test('a member that is no holder relays, and the holder enforces the quota and a revocation', async () => {
+test('a member that is not a holder relays, and the holder enforces the quota and a revocation', async () => {
   const [holder, relay] = await cluster(2, { addresses: await unreachable() });
   const name = NAMES.find((each) => holdersOf([holder], each).holders.length > 0) as string;
   const leaf = await openLeaf(relay, name, { token: tokenFor(name, { quotaBytes: 2_000_000 }) });

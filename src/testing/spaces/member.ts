@@ -54,7 +54,7 @@ export class Member {
   readonly #suspects = new Set<string>();
   readonly #histories = new Map<string, History>();
   #tickAt: (monoMs: number) => void = () => {};
-  /** Who waits for the commit of the open batch. Null if none is scheduled. */
+  /** The callers that wait for the open batch's commit. Null if no commit is scheduled. */
   #waiting: (() => void)[] | null = null;
 
   constructor(node: string, machine: Machine, platform: Platform) {

@@ -43,13 +43,13 @@ interface Way {
   elements(space: string): Promise<readonly unknown[]>;
 }
 
-/** A member that is no holder opens a guest copy. */
+/** A member that is not a holder opens a guest copy. */
 const library = (member: Member): Way => ({
   change: (...values) => member.ask('change', ...values),
   elements: (space) => member.ask('elements', space),
 });
 
-/** A member that is no holder forwards the request. */
+/** A member that is not a holder forwards the request. */
 function http({ port }: Member): Way {
   const client = new Client(`http://127.0.0.1:${port}`, { token: TOKEN });
   const setIn = (space: string) => client.space(space).set('set');
