@@ -17,18 +17,11 @@ interface Plan {
 
 type Project = 'isolated' | 'mocking' | 'shared';
 
-/** At effort 2 these two would take CI over its 20 minutes, so it runs them at effort 1. */
-const TOO_SLOW_FOR_CI = ['test/testing/mutants.test.ts', 'test/testing/simulator.test.ts'];
-
 function planOf(mode: string): Plan {
-  const isCi = process.env['HEARSAY_TEST_CI'] === '1';
-  const full = FULL.filter((file) => !(isCi && TOO_SLOW_FOR_CI.includes(file)));
-  if (mode === 'full') return { files: full, effort: 2, seed: 1 };
+  if (mode === 'full') return { files: FULL, effort: 2, seed: 1 };
   if (mode === 'explore') return { files: ALL, effort: 20, seed: randomInt(2 ** 31) };
   if (mode !== 'quick') return { files: ALL, effort: 1, seed: 1 };
-  // The full run repeats every case that its files have at effort 1, so CI runs those files there only.
-  const leftOut = isCi ? full : LONG;
-  return { files: ALL.filter((file) => !leftOut.includes(file)), effort: 1, seed: 1 };
+  return { files: ALL.filter((file) => !LONG.includes(file)), effort: 1, seed: 1 };
 }
 
 /** Starts the longest files first, so that no worker is left alone with one at the end. */

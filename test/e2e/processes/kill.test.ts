@@ -76,8 +76,8 @@ describe('a store whose process is killed while it writes', () => {
       const acknowledged = await runAndKill(script, dir, run, LINES_MIN + ((run * 37) % 300));
       expect(acknowledged.length).toBeGreaterThanOrEqual(LINES_MIN);
       all.push(...acknowledged);
-      // Most times the next process opens what this one left; now and then this one looks into it.
-      if (run % 8 !== 7) continue;
+      // Mostly the next writer recovers the store. After every third kill and after the last, the test opens it instead.
+      if (run % 3 !== 1 && run !== KILLS - 1) continue;
       const store = await openStore({ dir });
       nodes.add(store.status().node);
       expect(all.filter(({ key, value }) => store.register(key).get() !== value)).toEqual([]);
