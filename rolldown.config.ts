@@ -44,11 +44,12 @@ const browser = defineConfig({
   },
 });
 
+/** What the command loads with `require`. The cipher is an ES module, so it is bundled instead. */
 const packages = Object.keys({
   ...manifest.dependencies,
   ...manifest.optionalDependencies,
   ...manifest.peerDependencies,
-});
+}).filter((name) => name !== '@noble/ciphers');
 
 /**
  * dist/bin, the `hearsay` command. Node takes longer to find and link hundreds of modules than most commands take to run, so the

@@ -1,5 +1,6 @@
 /**
- * The cryptographic primitives (primitives.ts) for Node, using OpenSSL through `node:crypto`.
+ * The cryptographic primitives (primitives.ts) for Node, using OpenSSL through `node:crypto`. Bun's `node:crypto`
+ * lacks the cipher, so there it runs in JavaScript.
  *
  * Every frame of every link passes through `seal` and `open`. Their cost is mostly Node's call overhead, 3–4 µs for a
  * small frame. They therefore make as few calls as possible and avoid copying large inputs.
@@ -13,12 +14,14 @@ import {
   createPublicKey,
   diffieHellman,
   generateKeyPairSync,
+  getCipherInfo,
   hkdfSync,
   type KeyObject,
   randomBytes,
   timingSafeEqual,
 } from 'node:crypto';
-import { type KeyPair, type Primitives, TAG_BYTES } from './primitives.ts';
+import { portableCipher } from './portable-cipher.ts';
+import { type Cipher, type KeyPair, type Primitives, TAG_BYTES } from './primitives.ts';
 
 const ALGORITHM = 'chacha20-poly1305';
 const OPTIONS = { authTagLength: TAG_BYTES } as const;
@@ -30,29 +33,7 @@ const COPY_BYTES_MAX = 4096;
 const PUBLIC_DER = Buffer.from('302a300506032b656e032100', 'hex');
 const PRIVATE_DER = Buffer.from('302e020100300506032b656e04220420', 'hex');
 
-export const nodePrimitives: Primitives = {
-  randomBytes,
-
-  sha256(...parts) {
-    const hash = createHash('sha256');
-    for (const part of parts) hash.update(part);
-    return hash.digest();
-  },
-
-  hmac: (key, bytes) => createHmac('sha256', key).update(bytes).digest(),
-
-  hkdf: (secret, salt, label, byteCount) => new Uint8Array(hkdfSync('sha256', secret, salt, label, byteCount)),
-
-  keyPair(privateBytes) {
-    if (privateBytes === undefined) {
-      const { privateKey, publicKey } = generateKeyPairSync('x25519');
-      return keyPairOf(privateKey, publicKey);
-    }
-    const der = Buffer.concat([PRIVATE_DER, privateBytes]);
-    const privateKey = createPrivateKey({ key: der, format: 'der', type: 'pkcs8' });
-    return keyPairOf(privateKey, createPublicKey(privateKey));
-  },
-
+const nativeCipher: Cipher = {
   seal(key, nonce, parts, covered) {
     const length = parts.reduce((sum, part) => sum + part.length, 0);
     const cipher = createCipheriv(ALGORITHM, key, nonce, OPTIONS);
@@ -83,6 +64,32 @@ export const nodePrimitives: Primitives = {
       return undefined;
     }
   },
+};
+
+export const nodePrimitives: Primitives = {
+  randomBytes,
+
+  sha256(...parts) {
+    const hash = createHash('sha256');
+    for (const part of parts) hash.update(part);
+    return hash.digest();
+  },
+
+  hmac: (key, bytes) => createHmac('sha256', key).update(bytes).digest(),
+
+  hkdf: (secret, salt, label, byteCount) => new Uint8Array(hkdfSync('sha256', secret, salt, label, byteCount)),
+
+  keyPair(privateBytes) {
+    if (privateBytes === undefined) {
+      const { privateKey, publicKey } = generateKeyPairSync('x25519');
+      return keyPairOf(privateKey, publicKey);
+    }
+    const der = Buffer.concat([PRIVATE_DER, privateBytes]);
+    const privateKey = createPrivateKey({ key: der, format: 'der', type: 'pkcs8' });
+    return keyPairOf(privateKey, createPublicKey(privateKey));
+  },
+
+  ...(getCipherInfo(ALGORITHM) === undefined ? portableCipher : nativeCipher),
 
   isEqual: (a, b) => a.length === b.length && timingSafeEqual(a, b),
 };

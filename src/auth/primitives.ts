@@ -49,3 +49,5 @@ export interface KeyPair {
   /** Returns the secret shared with the owner of `theirs`, or undefined if `theirs` is invalid or a low-order point. */
   readonly sharedWith: (theirs: Uint8Array) => Uint8Array | undefined;
 }
+
+export type Cipher = Pick<Primitives, 'seal' | 'open'>;

@@ -13,11 +13,11 @@
  * Known limit: JavaScript's bigints are not constant-time. A timing attack could leak the ephemeral key of one
  * handshake.
  */
-import { chacha20poly1305 } from '@noble/ciphers/chacha.js';
 import { equalBytes } from '@noble/ciphers/utils.js';
 import { montgomery } from '@noble/curves/abstract/montgomery.js';
 import { concat } from '../../crdts/bytes.ts';
-import { type Primitives, TAG_BYTES } from '../auth/primitives.ts';
+import { portableCipher } from '../auth/portable-cipher.ts';
+import type { Primitives } from '../auth/primitives.ts';
 import { BLOCK_BYTES, sha256 } from './sha256.ts';
 
 const encoder = new TextEncoder();
@@ -62,19 +62,7 @@ export const browserPrimitives: Primitives = {
     };
   },
 
-  seal(key, nonce, parts, covered) {
-    const sealed = concat([...parts, new Uint8Array(TAG_BYTES)]);
-    return chacha20poly1305(key, nonce, covered).encrypt(sealed.subarray(0, -TAG_BYTES), sealed);
-  },
-
-  open(key, nonce, sealed, covered) {
-    const cipher = chacha20poly1305(key, nonce, covered);
-    try {
-      return cipher.decrypt(sealed);
-    } catch {
-      return undefined;
-    }
-  },
+  ...portableCipher,
 
   isEqual: equalBytes,
 };

@@ -83,6 +83,9 @@ const SOCKET_OPTIONS = {
   closeTimeout: CLOSE_TIMEOUT_MS,
 } satisfies ClientOptions & ServerOptions & { closeTimeout: number };
 
+/** Bun replaces ws with its own client, which has no underlying stream and may warn about a listener for `upgrade`. */
+const HAS_CLIENT_STREAM = process.versions['bun'] === undefined;
+
 const CLIENT_OPTIONS: ClientOptions = SOCKET_OPTIONS;
 
 /** Node tries each address of a host name for 250 ms. If that times out, the retry allows for a long round trip. */
@@ -227,14 +230,14 @@ export function dialWebSocket(
       if (isOver || options === SLOW_OPTIONS || !hasTimedOutAddress(error)) fail(error);
       else webSocket = connect(SLOW_OPTIONS);
     });
-    socket.once('upgrade', ({ socket: stream }) =>
-      socket.once('open', () => {
-        if (isOver) return;
-        isOver = true;
-        clearTimeout(timer);
-        opened(new WsConnection(socket, stream, new URL(url).host, bufferBytesMax, () => {}));
-      }),
-    );
+    let stream: Duplex | undefined;
+    if (HAS_CLIENT_STREAM) socket.once('upgrade', (response) => (stream = response.socket));
+    socket.once('open', () => {
+      if (isOver) return;
+      isOver = true;
+      clearTimeout(timer);
+      opened(new WsConnection(socket, stream, new URL(url).host, bufferBytesMax, () => {}));
+    });
     return socket;
   };
   let webSocket = connect(CLIENT_OPTIONS);
@@ -256,7 +259,7 @@ export function dialWebSocket(
 class WsConnection implements Connection {
   readonly remote: string;
   readonly #socket: WebSocket;
-  readonly #stream: Duplex;
+  readonly #stream: Duplex | undefined;
   readonly #bufferBytesMax: number;
   readonly #countBadMessage: () => void;
   /** The arguments for `onClose`. Undefined while the connection is open. */
@@ -265,8 +268,14 @@ class WsConnection implements Connection {
   onProgress: (() => void) | undefined;
   onClose: (code: string, reason: string) => void = () => {};
 
-  /** `stream` is the underlying stream of `socket`. */
-  constructor(socket: WebSocket, stream: Duplex, remote: string, bufferBytesMax: number, countBadMessage: () => void) {
+  /** `stream` is the underlying stream of `socket`. Without it, sends are not gathered and `onProgress` is not called. */
+  constructor(
+    socket: WebSocket,
+    stream: Duplex | undefined,
+    remote: string,
+    bufferBytesMax: number,
+    countBadMessage: () => void,
+  ) {
     this.remote = remote;
     this.#socket = socket;
     this.#stream = stream;
@@ -276,7 +285,7 @@ class WsConnection implements Connection {
     // The listener of ws runs first. Pings do not count: a proxy may send them for a peer that is gone.
     let hasCompleted = false;
     for (const event of ['message', 'ping', 'pong']) socket.on(event, () => (hasCompleted = true));
-    stream.on('data', () => {
+    stream?.on('data', () => {
       if (!hasCompleted && this.#end === undefined) this.onProgress?.();
       hasCompleted = false;
     });
@@ -304,7 +313,7 @@ class WsConnection implements Connection {
 
   /** Lets the messages of one synchronous step share a system call, which is most of the cost of a small one. */
   #gather(): void {
-    if (this.#stream.writableCorked > 0) return;
+    if (this.#stream === undefined || this.#stream.writableCorked > 0) return;
     this.#stream.cork();
     process.nextTick(uncork, this.#stream);
   }
@@ -317,9 +326,13 @@ class WsConnection implements Connection {
 
   #received(data: Buffer, isBinary: boolean): void {
     if (this.#end !== undefined) return;
-    if (isBinary) return this.onMessage(data);
+    // ws enforces `maxPayload` before it reads a message. Bun's replacement may ignore that option.
+    if (isBinary && data.length <= MESSAGE_BYTES_MAX) return this.onMessage(data);
     this.#countBadMessage();
-    const { code, reason } = closed('BadMessage', 'text messages are not allowed');
+    const { code, reason } = closed(
+      'BadMessage',
+      isBinary ? 'the message is too long' : 'text messages are not allowed',
+    );
     this.close(code, reason);
   }
 

@@ -33,6 +33,7 @@ export const LONG: readonly string[] = files(`
   e2e/browser/agreement
   e2e/processes/agreement
   e2e/processes/spaces
+  e2e/processes/runtimes
 `);
 
 /**
