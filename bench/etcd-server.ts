@@ -2,11 +2,11 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { firstOf } from '../test/support/browser.ts';
+import { findProgram } from '../test/support/tools.ts';
 import { withDirectory, within } from './harness.ts';
 import { freePort } from './redis.ts';
 
-export const findEtcd = (): string | undefined => firstOf(process.env['ETCD'], 'etcd');
+export const findEtcd = (): string | undefined => findProgram(process.env['ETCD'], 'etcd');
 
 const LOOK_MS = 50;
 const LOOKS_MAX = 600;

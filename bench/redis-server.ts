@@ -1,10 +1,10 @@
 /** A Redis that the bench starts and ends, with a directory of its own. */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { firstOf } from '../test/support/browser.ts';
+import { findProgram } from '../test/support/tools.ts';
 import { withDirectory } from './harness.ts';
 
-export const findRedis = (): string | undefined => firstOf(process.env['REDIS_SERVER'], 'redis-server');
+export const findRedis = (): string | undefined => findProgram(process.env['REDIS_SERVER'], 'redis-server');
 
 const FLAGS: readonly string[] = [
   // A write is on the disk before it is answered; no snapshots besides.

@@ -12,10 +12,10 @@ import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync }
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, expectTypeOf, type TestContext, test } from 'vitest';
-import { isExhaustive } from '../support/effort.ts';
 import type { SyncServer } from '../../src/transport/ws.ts';
 import type { StoreStatus } from '../../src/store/store.ts';
 import { commit, copyTree, install, pack, type Packed, repository, run, tool } from '../support/package.ts';
+import { needs } from '../support/tools.ts';
 import { headingsOf, linksOf, namedIn } from '../support/markdown.ts';
 
 const webConsole = ['index.html', 'console.js', 'console.css', 'icon.svg', 'licenses.txt'].map(
@@ -49,8 +49,7 @@ const manifest = JSON.parse(readFileSync(join(repository, 'package.json'), 'utf8
 
 /** The ways to get it. */
 type Way = 'file' | 'repository';
-/** From the repository, npm installs all development dependencies, which takes over a minute. */
-const WAYS: readonly Way[] = isExhaustive ? ['file', 'repository'] : ['file'];
+const WAYS: readonly Way[] = ['file', 'repository'];
 
 /** Space for the package and the apps that install it: outside the repository, whose node_modules must stay unseen. */
 let scratch: string;
@@ -62,13 +61,12 @@ beforeAll(async () => {
   scratch = mkdtempSync(join(tmpdir(), 'hearsay-package-'));
   const [toPack, toClone] = [join(scratch, 'to-pack'), join(scratch, 'to-clone')];
   copyTree(toPack);
-  if (WAYS.includes('repository')) copyTree(toClone);
+  copyTree(toClone);
   packed = await pack(toPack);
   unreachable.file = await install(app('file'), packed.file, ['--ignore-scripts']);
   // Nothing would be built without scripts.
-  if (WAYS.includes('repository'))
-    unreachable.repository = await install(app('repository'), await commit(toClone), ['--ignore-scripts=false']);
-  for (const way of WAYS) if (unreachable[way]) console.log(`not installed from the ${way}: ${unreachable[way]}`);
+  unreachable.repository = await install(app('repository'), await commit(toClone), ['--ignore-scripts=false']);
+  for (const way of WAYS) needs(`access to a registry: ${unreachable[way]}`, unreachable[way] === undefined);
 }, 600_000);
 
 afterAll(() => {
@@ -117,7 +115,7 @@ describe('the package', () => {
   });
 
   // It takes half a minute. CI compiles a consumer of the installed package instead.
-  test.runIf(isExhaustive)('has types that resolve for every ESM consumer (are the types wrong?)', async () => {
+  test('has types that resolve for every ESM consumer (are the types wrong?)', async () => {
     const options = ['--profile', 'esm-only', '--no-definitely-typed', '--no-emoji', '--no-color', '--format', 'ascii'];
     const { succeeded, all } = await run(repository, tool('attw'), [packed.file, ...options]);
     expect(succeeded, all).toBe(true);

@@ -1,30 +1,17 @@
 /** A real browser for tests, where there is one: `CHROMIUM` names it, or it is found by its usual names. Another: firefox.ts. */
-import { type ChildProcess, type ChildProcessByStdio, execFileSync, spawn } from 'node:child_process';
-import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { type ChildProcess, type ChildProcessByStdio, spawn } from 'node:child_process';
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
-import { delimiter, join } from 'node:path';
+import { join } from 'node:path';
 import type { Readable } from 'node:stream';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { type BrowserContext, chromium } from 'playwright-core';
+import { findTool } from './tools.ts';
 
-/** The first of these commands that can be run. */
-export const firstOf = (...names: readonly (string | undefined)[]): string | undefined =>
-  names.find((name) => {
-    try {
-      return name !== undefined && name !== '' && execFileSync(name, ['--version'], { stdio: 'pipe' }).length > 0;
-    } catch {
-      return false;
-    }
-  });
-
-/** For commands that would not say their version. */
-export const isHere = (command: string): boolean =>
-  (process.env['PATH'] ?? '').split(delimiter).some((folder) => existsSync(join(folder, command)));
-
-export const findBrowser = (): string | undefined => firstOf(process.env['CHROMIUM'], 'chromium', 'google-chrome');
+export const findBrowser = (): string | undefined => findTool(process.env['CHROMIUM'], 'chromium', 'google-chrome');
 
 /** Resolves once the folder is gone: those who are killed may write into it for another moment. */
 export async function removed(folder: string): Promise<void> {

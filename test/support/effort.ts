@@ -15,9 +15,6 @@ if (!Number.isSafeInteger(SEED) || SEED < 0) throw new RangeError('HEARSAY_TEST_
 /** Guards scenarios that take about ten seconds or more. `npm test` skips them. */
 export const isThorough = EFFORT >= FULL_EFFORT;
 
-/** Guards scenarios that are too slow for CI. Only `npm run test:explore` runs them. */
-export const isExhaustive = EFFORT > FULL_EFFORT;
-
 /** The number of runs of a property: `count` at effort 1. */
 export const runs = (count: number): number => Math.ceil(count * EFFORT);
 

@@ -8,9 +8,10 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { kill } from 'node:process';
 import { WebSocket } from 'ws';
-import { BrowserProcess, firstOf, type Tab } from './browser.ts';
+import { BrowserProcess, type Tab } from './browser.ts';
+import { findTool } from './tools.ts';
 
-export const findFirefox = (): string | undefined => firstOf(process.env['FIREFOX'], 'firefox', 'firefox-esr');
+export const findFirefox = (): string | undefined => findTool(process.env['FIREFOX'], 'firefox', 'firefox-esr');
 
 const PREFERENCES: Readonly<Record<string, string | number | boolean>> = {
   // After it was killed it starts as ever.

@@ -6,11 +6,11 @@
  */
 import { createServer, type AddressInfo } from 'node:net';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { BrowserProcess, isHere, type Tab } from './browser.ts';
+import { BrowserProcess, type Tab } from './browser.ts';
 import { listen } from './sync-server.ts';
+import { findTool, hasTool } from './tools.ts';
 
-export const findWebKit = (): string | undefined =>
-  isHere('Xvfb') && isHere('WebKitWebDriver') ? 'WebKitWebDriver' : undefined;
+export const findWebKit = (): string | undefined => (hasTool('Xvfb') ? findTool('WebKitWebDriver') : undefined);
 
 /** The driver does not say which port it has taken, so it has to be told one. */
 async function freePort(): Promise<number> {

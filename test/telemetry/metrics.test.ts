@@ -19,6 +19,7 @@ import { generateKey } from '../../src/index.ts';
 import { FaultStorage } from '../support/fault-storage.ts';
 import type { MemberReport, ReplicaStatus } from '../../src/replica/contract.ts';
 import { QUICK, codeOf, afterEachTidy, openStore, temporaryDir, until } from '../support/stores.ts';
+import { hasTool } from '../support/tools.ts';
 
 afterEachTidy();
 
@@ -35,9 +36,6 @@ function samplesOf(text: string): Map<string, number> {
   }
   return samples;
 }
-
-const hasPromtool = spawnSync('promtool', ['--version']).status === 0;
-if (!hasPromtool) console.log('the text by promtool: not run, it is not installed here');
 
 describe('the list', () => {
   test('names say what is measured, in base units, and which only grow', () => {
@@ -294,7 +292,7 @@ describe('a scrape', () => {
     for (const text of texts) expect(samplesOf(text).get('hearsay_writes_total')).toBe(0);
   });
 
-  test.skipIf(!hasPromtool)(
+  test.skipIf(!hasTool('promtool'))(
     'is well formed, by the judgement of promtool (skipped where it is not installed)',
     async () => {
       const store = await openStore({ storage: 'memory', listen: { port: 0, host: '127.0.0.1' } });

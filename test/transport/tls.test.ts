@@ -17,6 +17,7 @@ import { generateKey } from '../../src/auth/key.ts';
 import { FakeStore } from '../support/http-fake.ts';
 import { Probe } from './transport.contract.ts';
 import { run, startNode } from '../support/cli-process.ts';
+import { hasTool } from '../support/tools.ts';
 
 const dir = mkdtempSync(join(tmpdir(), 'hearsay-tls-'));
 const file = (name: string): string => join(dir, name);
@@ -27,16 +28,6 @@ afterEach(async () => {
   for (const step of undo.splice(0).toReversed()) await step();
 });
 
-const hasOpenssl = ((): boolean => {
-  try {
-    execFileSync('openssl', ['version'], { stdio: 'pipe' });
-    return true;
-  } catch {
-    process.stdout.write('skipped: TLS is tested with certificates that openssl makes, and there is no openssl here\n');
-    return false;
-  }
-})();
-
 /** A certificate for 127.0.0.1, signed by itself, and its key. */
 function makeCertificate(name: string): void {
   const subject = ['-subj', `/CN=${name}`, '-addext', 'subjectAltName=IP:127.0.0.1'];
@@ -45,7 +36,7 @@ function makeCertificate(name: string): void {
   execFileSync('openssl', ['req', ...kind, ...subject, ...files], { stdio: 'pipe' });
 }
 
-describe.skipIf(!hasOpenssl)('a certificate', () => {
+describe.skipIf(!hasTool('openssl'))('a certificate', () => {
   beforeAll(() => {
     for (const name of ['one', 'two']) makeCertificate(name);
     execFileSync(

@@ -4,18 +4,9 @@ import { describe, expect, test } from 'vitest';
 import { completionScript, type Shell } from '../../../bin/commands/completion.ts';
 import { createProgram } from '../../../bin/program.ts';
 import { commandsOf } from '../../support/command-tree.ts';
+import { hasTool } from '../../support/tools.ts';
 
 const program = createProgram('1.2.3');
-
-function isInstalled(shell: Shell): boolean {
-  try {
-    execFileSync(shell, ['-c', 'exit 0']);
-    return true;
-  } catch {
-    console.log(`completion in ${shell}: not run, it is not installed here`);
-    return false;
-  }
-}
 
 /** What is offered for the last of the words. */
 function complete(shell: Shell, ...words: readonly string[]): string[] {
@@ -40,7 +31,7 @@ function complete(shell: Shell, ...words: readonly string[]): string[] {
     .map((line) => (shell === 'zsh' && !line.startsWith('FILES') ? line.replace(/:.*/, '') : line));
 }
 
-describe.skipIf(!isInstalled('bash'))('in bash', () => {
+describe.skipIf(!hasTool('bash'))('in bash', () => {
   test('every command is offered its commands and its options, those and no others', () => {
     for (const [names, command] of commandsOf(program)) {
       // `help` comes along where a command does nothing by itself.
@@ -77,7 +68,7 @@ describe.skipIf(!isInstalled('bash'))('in bash', () => {
   });
 });
 
-describe.skipIf(!isInstalled('zsh'))('in zsh', () => {
+describe.skipIf(!hasTool('zsh'))('in zsh', () => {
   test('the same is offered as in bash', () => {
     for (const [names] of commandsOf(program)) {
       const [bash, zsh] = (['bash', 'zsh'] as const).map((shell) => complete(shell, ...names, '').toSorted());

@@ -19,6 +19,7 @@ import { Client, type Member, type Status, type Target } from '../../../src/clie
 import { generateKey } from '../../../src/index.ts';
 import { type Outcome, run, type StartedNode, startNode } from '../../support/cli-process.ts';
 import { occupyPort } from '../../support/http-fake.ts';
+import { hasTool } from '../../support/tools.ts';
 
 const key = generateKey().text();
 let terminal: Terminal | undefined;
@@ -239,8 +240,7 @@ describe('top', () => {
     expect(lines.slice(-3).join('\n')).toMatch(/^MEMBER [^]*\nmember-4 [^]*\nMembers 1 to 1 of 5/);
   });
 
-  const hasTmux = isInstalled('tmux');
-  if (!hasTmux) console.log('top in a terminal: not run, tmux is not installed here');
+  const hasTmux = hasTool('tmux');
 
   /** Runs `top` against this node between two words that the shell says. */
   async function topIn(columns: number, rows: number, url: string, use: (screen: Terminal) => Promise<void>) {
@@ -359,15 +359,6 @@ class Terminal {
       encoding: 'utf8',
       env: { ...process.env, TMUX: '' },
     });
-  }
-}
-
-function isInstalled(program: string): boolean {
-  try {
-    execFileSync(program, ['-V']);
-    return true;
-  } catch {
-    return false;
   }
 }
 

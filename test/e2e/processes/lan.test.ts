@@ -16,6 +16,7 @@ import { generateKey } from '../../../src/auth/key.ts';
 import { Lan, lanProblem } from '../../support/lan.ts';
 import type { tasks } from '../../support/lan-child.ts';
 import { afterEachTidy, later, temporaryDir } from '../../support/stores.ts';
+import { hasTool, needs } from '../../support/tools.ts';
 
 afterEachTidy();
 
@@ -213,7 +214,7 @@ const suspects = (looks: readonly Look[]): number =>
 const addressesIn = ({ members }: Look, name: string): readonly string[] =>
   members.find((member) => member.name === name && member.isCurrent)?.addresses ?? [];
 
-const problem = lanProblem();
+const problem = hasTool('ip') && hasTool('iptables') ? lanProblem() : 'iproute2 or iptables is not installed';
 if (problem !== null) console.log(`test/e2e/processes/lan.test.ts is skipped: ${problem}`);
 
 let compiled: string;
@@ -427,10 +428,8 @@ describe.skipIf(problem !== null)('a cluster on a LAN', { timeout: 240_000 }, ()
   });
 
   test('[LAN] a wall clock that jumps an hour ahead and back again has nobody held for down', async (context) => {
-    if (FAKETIME === undefined) {
-      console.log('wall clocks do not jump: there is no libfaketime on this machine');
-      return context.skip('there is no libfaketime on this machine');
-    }
+    needs('libfaketime', FAKETIME !== undefined);
+    if (FAKETIME === undefined) return context.skip('libfaketime is not installed');
     const cluster = await LanCluster.start(3);
     const [, , c] = cluster.nodes as [LanNode, LanNode, LanNode];
     const file = `${c.dir}-time`;
