@@ -52,6 +52,10 @@ export class Ledger {
   readonly paths = new Set<Path>();
   /** A deletion was started. With `confirmed`, a quorum has stored it. */
   deletion: 'started' | 'confirmed' | null = null;
+  /** A disk had stored the deletion, and lost it. */
+  hasLostDeletion = false;
+  /** A disk had stored events of this space, and lost them. */
+  hasLostEvents = false;
   /** The numbers of the latest events of each actor. */
   readonly #last = new Map<string, number>();
 

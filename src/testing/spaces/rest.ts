@@ -90,7 +90,7 @@ function problemOfLists(world: World): string | undefined {
   return undefined;
 }
 
-function problemOfCopies(world: World, { space, deletion, writes }: Ledger): string | undefined {
+function problemOfCopies(world: World, { space, deletion, hasLostDeletion, writes }: Ledger): string | undefined {
   const owners = ownersIn(world, world.slotOf(space));
   const [{ machine, name }] = owners as [Member];
   const row = machine.disk.rowOf(space);
@@ -101,7 +101,7 @@ function problemOfCopies(world: World, { space, deletion, writes }: Ledger): str
       return `${name} and ${member.name} have different copies of ${space}.`;
   }
   if (row?.isDeleted === true) return deletion === null ? `Nobody deleted ${space}, but it is deleted.` : undefined;
-  if (deletion === 'confirmed' && !world.hasLostData) return `${space} was deleted, but is back.`;
+  if (deletion === 'confirmed' && !hasLostDeletion) return `${space} was deleted, but is back.`;
   for (const leaf of world.leaves) {
     if (leaf.space !== space || !leaf.isOnline) continue;
     const [ofLeaf, ofOwner] = [leaf.machine.disk.clockOf(null), machine.disk.clockOf(space)];
@@ -131,7 +131,7 @@ function enginesOf(world: World, { space }: Ledger): [string, Engine][] {
  * stays while an actor that it names may still write, which the holders cannot rule out for an erased copy.
  */
 function problemOfTombstones(world: World, ledger: Ledger): string | undefined {
-  if (world.hasLostData) return undefined;
+  if (ledger.hasLostEvents) return undefined;
   for (const [name, engine] of enginesOf(world, ledger))
     for (const dot of engine.tombstones(1_000)) {
       const entry = entryOf(engine.read(engine.pathOf(dot.actor, dot.n) ?? ''), dot);

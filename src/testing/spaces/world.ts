@@ -50,7 +50,6 @@ export class World implements Platform {
   gossipShare = 1;
   /** False once a disk has forgotten holder lists. Quorums then need not overlap. */
   doQuorumsOverlap = true;
-  hasLostData = false;
   /** The members that have not left and were not removed. */
   readonly members: Member[] = [];
   readonly leaves: Leaf[] = [];
@@ -195,11 +194,16 @@ export class World implements Platform {
 
   /** `replace` returns null if the disk is lost. */
   #replaceDisk({ machine }: Member, replace: () => Disk | null): void {
-    const before = Array.from(this.ledgers.values(), (ledger) => [ledger, machine.disk.clockOf(ledger.space)] as const);
+    const isDeleted = ({ space }: Ledger): boolean => machine.disk.rowOf(space)?.isDeleted === true;
+    const before = Array.from(
+      this.ledgers.values(),
+      (ledger) => [ledger, machine.disk.clockOf(ledger.space), isDeleted(ledger)] as const,
+    );
     const disk = replace();
     machine.disk = disk ?? new Disk();
-    for (const [ledger, clock] of before) {
-      this.hasLostData ||= !machine.disk.clockOf(ledger.space).contains(clock);
+    for (const [ledger, clock, wasDeleted] of before) {
+      ledger.hasLostDeletion ||= wasDeleted && !isDeleted(ledger);
+      ledger.hasLostEvents ||= !machine.disk.clockOf(ledger.space).contains(clock);
       ledger.lost(clock, disk?.clockOf(ledger.space) ?? null);
     }
   }
