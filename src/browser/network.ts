@@ -36,6 +36,10 @@ export class PageNetwork implements Network {
   readonly #node: Node;
   readonly #mesh: Mesh;
   readonly #look = (): void => this.#mesh.kickAll();
+  /** A store in memory ends with its page. Closing the replica hands its writer id back, and the store stays readable. */
+  readonly #unload = (event: Event): void => {
+    if (!(event as { persisted?: boolean }).persisted) this.#node.change((replica, at) => replica.close(at));
+  };
 
   constructor({ config, node, dial, wrapDial }: PageNetworkOptions) {
     this.#config = config;
@@ -61,6 +65,7 @@ export class PageNetwork implements Network {
     for (const url of this.#config.join) this.#mesh.join(url);
     this.membersChanged();
     for (const hint of HINTS) globalThis.addEventListener?.(hint, this.#look);
+    if (this.#config.storage === 'memory') globalThis.addEventListener?.('pagehide', this.#unload);
   }
 
   #connect(connection: Connection, link: MeshLink): void {
@@ -99,6 +104,7 @@ export class PageNetwork implements Network {
 
   async stop(): Promise<void> {
     for (const hint of HINTS) globalThis.removeEventListener?.(hint, this.#look);
+    globalThis.removeEventListener?.('pagehide', this.#unload);
     this.#mesh.stop();
   }
 }

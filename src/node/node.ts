@@ -121,6 +121,7 @@ export class Node {
   /** All open connections, including closing ones that have been removed from `#links`. */
   readonly #connections = new Set<Connection>();
   #linkCount = 0;
+  #isReceiving = true;
   #partedMs: number | undefined;
   /** When the current message arrived. Recorded only if tracing is on. */
   #arrivedMs = 0;
@@ -144,7 +145,7 @@ export class Node {
       meter: this.meter,
       now,
       run: (action) => this.#run(action),
-      committing: () => this.#unsent?.save(),
+      committing: () => this.#unsent?.save(storage),
       batchClosed: (changed) => events.batchClosed(changed),
       failed: (cause) => this.#fail(cause),
     });
@@ -492,7 +493,7 @@ export class Node {
     connection.onMessage = (bytes) => {
       this.meter.bytesReceived += bytes.length;
       if (this.spans !== null) this.#arrivedMs = performance.now();
-      if (!this.#links.has(link)) return;
+      if (!this.#isReceiving || !this.#links.has(link)) return;
       let hasChanged = true;
       this.#run(
         () => (hasChanged = this.#replica.receive(link, bytes, now())),
@@ -660,8 +661,11 @@ export class Node {
       this.#rejectWaiters(closedError());
       if (this.#state === 'closing') {
         await this.flush();
+        // The replica sends its last messages only if all its data is durable, so nothing more may arrive.
+        this.#isReceiving = false;
         this.#updateUnsent();
-        this.#run(() => this.#unsent?.save());
+        if (this.#unsent?.isChanged === true) this.#commits.begin();
+        await this.flush();
         this.#run(() => this.#replica.close(now()));
         await this.flush();
         this.#removals.postpone(DURABLE, closedError());

@@ -17,6 +17,7 @@ import { Clock, dotCountOf } from '../../crdts/clock.ts';
 import type { Actor, Dot } from '../../crdts/dot.ts';
 import { type Engine, isCorruptionError } from '../../crdts/engine.ts';
 import { SYSTEM } from '../../crdts/path.ts';
+import type { OrderedStore } from '../../crdts/store.ts';
 
 /** In the key space of a leaf's own state (sync/key-spaces.ts). Versions that do not know this key ignore it. */
 export const UNSENT_KEY = 'h\0\0u';
@@ -107,8 +108,16 @@ export class UnsentWrites {
     return found;
   }
 
-  /** Puts the record into the storage's open batch, if it has changed. */
-  save(): void {
+  /** Whether `save` has something to write. */
+  get isChanged(): boolean {
+    return this.#isChanged;
+  }
+
+  /**
+   * Puts the record into the storage's open batch, if it has changed. It bypasses the engine's store, because the
+   * replica holds back its messages until a write to that store is durable.
+   */
+  save(storage: OrderedStore): void {
     if (!this.#isChanged) return;
     this.#isChanged = false;
     const writer = new Writer();
@@ -117,6 +126,6 @@ export class UnsentWrites {
       writer.varint(count);
       dots.write(writer);
     }
-    this.#engine.store.put(UNSENT_KEY, writer.finish());
+    storage.put(UNSENT_KEY, writer.finish());
   }
 }

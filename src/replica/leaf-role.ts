@@ -17,6 +17,7 @@ export class LeafRole implements RoleHooks {
   readonly rules = undefined;
   readonly expiryTurns = null;
   readonly wallClock: WallClock | null = null;
+  readonly writerIds = null;
   readonly #core: Core;
   readonly #writerId: OwnWriterId;
 

@@ -38,13 +38,12 @@ export class MemberRole implements RoleHooks {
   readonly rules: Rules;
   readonly expiryTurns: ExpiryTurns;
   readonly wallClock: WallClock;
+  readonly writerIds: WriterIds;
   readonly #parts: RoleParts;
   readonly #core: Core;
   readonly #baseMaker: BaseMaker;
   readonly #secondHop: SecondHop;
   readonly #vouching: Vouching;
-  /** The writer ids that leaves have returned. */
-  readonly #writerIds: WriterIds;
 
   constructor(parts: RoleParts, rules: readonly Rule[]) {
     const { core, links, now, writing } = parts;
@@ -55,7 +54,7 @@ export class MemberRole implements RoleHooks {
     this.wallClock = new WallClock(core);
     this.#baseMaker = new BaseMaker(core, (edit) => writing.applyWhole([edit]), parts.baseIntervals);
     this.#vouching = new Vouching(core, parts.hangUp);
-    this.#writerIds = new WriterIds(core);
+    this.writerIds = new WriterIds(core);
     // These two run inside loops over links and records, so the owners of those loops call them directly.
     this.#secondHop = core.forwarding.secondHop = new SecondHop(core.identity);
     links.parking = new Parking({ core, awake: links.awake, now });
@@ -98,7 +97,7 @@ export class MemberRole implements RoleHooks {
   // ---------------------------------------------------------------- links
 
   met(link: Link): void {
-    this.#writerIds.met(link);
+    this.writerIds.met(link);
   }
 
   handle({ link, traces }: Peer, message: RoleMessage, now: Now): void {
@@ -116,9 +115,9 @@ export class MemberRole implements RoleHooks {
       case 'linked':
         return this.#secondHop.told(link, message);
       case 'seat':
-        return this.#writerIds.told(link, message);
+        return this.writerIds.told(link, message);
       case 'seat-left':
-        return this.#writerIds.left(link, message);
+        return this.writerIds.left(link, message);
       case 'trace':
         checkIsMember(link);
         return traces?.expect(decodeClock(message.dots), message.context);
@@ -133,7 +132,7 @@ export class MemberRole implements RoleHooks {
   }
 
   actorBegun(link: Link): void {
-    this.#writerIds.begun(link);
+    this.writerIds.begun(link);
   }
 
   caughtUp(link: Link): void {
@@ -141,7 +140,7 @@ export class MemberRole implements RoleHooks {
   }
 
   closed(link: Link): void {
-    this.#writerIds.closed(link);
+    this.writerIds.closed(link);
   }
 
   // ---------------------------------------------------------------- local events

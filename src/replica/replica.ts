@@ -40,6 +40,7 @@ import type { Rules } from './rules/rules.ts';
 import { holdersOf, seenHere, sessionClock } from './seen.ts';
 import type { SpaceHooks } from './space-hooks.ts';
 import type { WallClock } from './wall-clock.ts';
+import type { WriterIds } from './writer-ids.ts';
 
 export class Replica implements ReplicaCore {
   readonly admin: NodeOperations;
@@ -53,6 +54,7 @@ export class Replica implements ReplicaCore {
   readonly space: SpaceHooks | undefined;
   readonly spaceName: string | undefined;
   readonly wallClock: WallClock | null;
+  readonly writerIds: WriterIds | null;
   readonly #parts: Components;
   readonly #progress: Progress;
   #isClosed = false;
@@ -68,6 +70,7 @@ export class Replica implements ReplicaCore {
     this.removals = parts.removals;
     this.rules = parts.roleHooks.rules;
     this.wallClock = parts.roleHooks.wallClock;
+    this.writerIds = parts.roleHooks.writerIds;
     this.spaceName = options.space?.name;
     this.space = parts.space = options.space?.hooksOf({
       core: parts.core,

@@ -22,6 +22,7 @@ import type { Links } from './links.ts';
 import type { Peer } from './peer.ts';
 import type { Rules } from './rules/rules.ts';
 import type { WallClock } from './wall-clock.ts';
+import type { WriterIds } from './writer-ids.ts';
 import type { Writing } from './writing.ts';
 
 /** The components that a role drives. */
@@ -54,6 +55,8 @@ export interface RoleHooks extends Pick<Core, 'assign' | 'inPathOrder' | 'packBa
   readonly expiryTurns: ExpiryTurns | null;
   /** Null in a web page. */
   readonly wallClock: WallClock | null;
+  /** The writer ids that leaves have returned. Null on a leaf. */
+  readonly writerIds: WriterIds | null;
 
   /** Returns null in a web page. */
   newDetector(self: string): FailureDetector | null;

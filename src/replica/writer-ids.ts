@@ -28,7 +28,7 @@ import type { Link } from '../sync/link.ts';
 /** The oldest is evicted first. At about 200 bytes each, they take less than a megabyte. */
 const WRITER_IDS_MAX = 4_000;
 
-interface Left extends WriterId {
+export interface ReturnedId extends WriterId {
   /** The kind of leaf that may take it (`kindOf`), or null if only its own node may. */
   readonly kind: string | null;
 }
@@ -49,11 +49,11 @@ const kinds = new WeakMap<Link, string>();
 export class WriterIds {
   readonly #core: Core;
   /** Returned ids, by node. */
-  readonly #left = new Map<string, Left>();
+  readonly #left = new Map<string, ReturnedId>();
   /** Leaves that have no actor and could use a writer id. */
   readonly #asking = new Set<Link>();
   /** Ids that were offered and are not used yet. */
-  readonly #given = new Map<Link, Left>();
+  readonly #given = new Map<Link, ReturnedId>();
   #fallCount = 0;
 
   constructor(core: Core) {
@@ -102,6 +102,19 @@ export class WriterIds {
     this.#given.delete(link);
   }
 
+  /** Removes the returned ids and returns them, oldest first. Call it when the replica of a space is unloaded. */
+  takeAll(): ReturnedId[] {
+    this.#forgetOld();
+    const ids = [...this.#left.values()];
+    this.#left.clear();
+    return ids;
+  }
+
+  /** Adopts the result of `takeAll`. This replica must have everything that the other one had, and no links yet. */
+  adopt(ids: readonly ReturnedId[]): void {
+    for (const writerId of ids) this.#left.set(writerId.node, writerId);
+  }
+
   #asks(link: Link): void {
     if (this.#given.has(link)) return;
     this.#forgetOld();
@@ -120,7 +133,7 @@ export class WriterIds {
     this.#fallCount = fallCount;
   }
 
-  #keep(writerId: Left): void {
+  #keep(writerId: ReturnedId): void {
     this.#forgetOld();
     this.#core.count('seat: left');
     this.#left.set(writerId.node, writerId);
@@ -131,7 +144,7 @@ export class WriterIds {
     }
   }
 
-  #give(link: Link, writerId: Left): void {
+  #give(link: Link, writerId: ReturnedId): void {
     // ⚑ one-seat
     this.#left.delete(writerId.node);
     this.#asking.delete(link);
@@ -144,7 +157,7 @@ export class WriterIds {
     this.#core.count('seat: given');
   }
 
-  #takeGiven(link: Link, { node, actor }: WriterId): Left | null {
+  #takeGiven(link: Link, { node, actor }: WriterId): ReturnedId | null {
     const writerId = this.#given.get(link);
     if (writerId?.node !== node || writerId.actor !== actor) return null;
     this.#given.delete(link);
@@ -152,4 +165,4 @@ export class WriterIds {
   }
 }
 
-const isFor = ({ node, kind }: Left, link: Link): boolean => node === link.info?.node || kind === kindOf(link);
+const isFor = ({ node, kind }: ReturnedId, link: Link): boolean => node === link.info?.node || kind === kindOf(link);

@@ -23,6 +23,7 @@ import { type SpaceHost, spaceOptions, SpaceReplica } from '../spaces/space-repl
 import { sha256 } from '../system/hash.ts';
 import type { Connection } from '../transport/contract.ts';
 import { Inspector } from './inspector.ts';
+import { KeptWriterIds } from './kept-writer-ids.ts';
 import { opened } from './observer.ts';
 import type { Platform } from './platform.ts';
 import { closedError, type SharedCopy, SpaceHandle } from './space.ts';
@@ -41,10 +42,13 @@ export interface CopySetting extends Pick<Platform, 'makeRole' | 'spans'> {
   readonly guard: (host: StoreHost) => void;
 }
 
-export const runtimeOf = (setting: CopySetting): SpacesRuntime => ({
-  newDriver: (options) => new Driver(options),
-  newCopy: (...parts) => new SpaceCopy(setting, ...parts),
-});
+export const runtimeOf = (setting: CopySetting): SpacesRuntime => {
+  const keptIds = new KeptWriterIds();
+  return {
+    newDriver: (options) => new Driver(options),
+    newCopy: (...parts) => new SpaceCopy(setting, keptIds, ...parts),
+  };
+};
 
 /** `Store.begin` sets these before it first awaits. */
 interface Started {
@@ -61,16 +65,19 @@ export class SpaceCopy implements NodeCopy, SharedCopy {
   readonly w: Level | undefined;
   failure: HearsayError | undefined;
   readonly #storage: CopyStorage;
+  readonly #keptIds: KeptWriterIds;
   readonly #ended: () => void;
+  readonly #state = (): Uint8Array | null => this.#started.space.summary().state;
   #started!: Started;
   #hasHandles = false;
   #hasLeaves = false;
 
   /** Throws `StorageFailed` if the replica cannot start. The log has the reason. */
-  constructor(setting: CopySetting, parts: CopyParts, driver: Driver, ended: () => void) {
+  constructor(setting: CopySetting, keptIds: KeptWriterIds, parts: CopyParts, driver: Driver, ended: () => void) {
     const { name } = parts;
     this.name = name;
     this.w = setting.config.consistency.w;
+    this.#keptIds = keptIds;
     this.#ended = ended;
     this.#storage = new CopyStorage(driver, parts, () => this.#started.space.summary());
     const demand = (isSloppy?: boolean): void => {
@@ -84,9 +91,11 @@ export class SpaceCopy implements NodeCopy, SharedCopy {
       if (this.#started !== undefined) this.#storage.abandon(loadError(name, cause));
     });
     this.#storage.isLoading = false;
-    if (this.#started !== undefined) return;
-    this.#storage.end(loadError(name));
-    throw loadError(name);
+    if (this.#started === undefined) {
+      this.#storage.end(loadError(name));
+      throw loadError(name);
+    }
+    this.#started.replica.writerIds?.adopt(keptIds.take(name, this.#state));
   }
 
   #platformOf(setting: CopySetting, parts: CopyParts, driver: Driver, demand: (isSloppy?: boolean) => void): Platform {
@@ -189,7 +198,9 @@ export class SpaceCopy implements NodeCopy, SharedCopy {
   }
 
   end(error: HearsayError | null): void {
-    const { node, store } = this.#started;
+    const { node, replica, store } = this.#started;
+    if (error === null && this.#isRunning)
+      this.#keptIds.keep(this.name, replica.writerIds?.takeAll() ?? [], this.#state);
     this.failure = error ?? (this.#hasHandles ? closedError(this.name) : UNLOADED);
     this.#ended();
     this.#storage.end(this.failure);

@@ -157,26 +157,35 @@ describe.each(BROWSERS)('a page in $name', ({ name, command, Profile }) => {
     await eventually(async () => expect(await contents()).toEqual([all, all, all]));
   }, 60_000);
 
-  test('that is opened again and again writes as the same one', async () => {
-    const site = await startSite();
-    const key = generateKey();
-    const node = await open({ storage: 'memory', key, alone: true, listen: { port: 0, cors: [site.origin] } });
-    undo.push(() => node.close());
-    const token = await node.createToken({ name: 'page', mode: 'write' });
-    const options = { name: 'todo', join: [`http://127.0.0.1:${node.port}`], token };
-    const tab = await openTab(await startBrowser(), site);
-    for (let visit = 1; visit <= 5; visit++) {
-      await openStore(tab, options);
-      await tab.evaluate(async () => {
-        await store.synced();
-        await store.counter('n').add(1);
-        await store.synced();
-      });
-      await tab.reload();
-    }
-    expect(node.counter('n').get()).toBe(5);
-    expect(node.status().actors).toBe(2);
-  }, 60_000);
+  test.each([
+    ['IndexedDB', {}],
+    ['memory', { storage: 'memory' }],
+  ] as const)(
+    'that is reloaded reuses its writer id, with a store in %s',
+    async (_, storage) => {
+      const site = await startSite();
+      const key = generateKey();
+      const node = await open({ storage: 'memory', key, alone: true, listen: { port: 0, cors: [site.origin] } });
+      undo.push(() => node.close());
+      const token = await node.createToken({ name: 'page', mode: 'write' });
+      const options = { name: 'todo', join: [`http://127.0.0.1:${node.port}`], token, ...storage };
+      const tab = await openTab(await startBrowser(), site);
+      for (let visit = 1; visit <= 5; visit++) {
+        await openStore(tab, options);
+        await tab.evaluate(async () => {
+          await store.synced();
+          await store.counter('n').add(1);
+          await store.synced();
+        });
+        // Firefox sends nothing after `beforeunload`, and until then a page with a store in memory may still need its id.
+        if (name === 'Firefox' && 'storage' in storage) await tab.evaluate(() => store.close());
+        await tab.reload();
+      }
+      expect(node.counter('n').get()).toBe(5);
+      expect(node.status().actors).toBe(2);
+    },
+    60_000,
+  );
 
   // The others wait for five seconds before they take over.
   test.skipIf(!isThorough)(
