@@ -38,7 +38,7 @@ export function startAgreement(
   const { isWan, logger } = config;
   const driver = new Driver({ node, store: storage, vote, isWan, logger });
   const gateway = new MemberGateway(driver, node);
-  const operator = new Operator(driver, node);
+  const operator = new Operator(driver, node, logger);
   const server = new AgreementServer(node, gateway, config.key, logger);
   slot.agreement = async () => gateway;
   Object.defineProperty(store, 'agreement', { value: operator });

@@ -5,6 +5,7 @@ import { HearsayError, hasCode } from '../../../crdts/error.ts';
 import type { AgreementOperator, AgreementReport, InitOptions, RecoverOptions } from '../../coordination/operator.ts';
 import { VOTERS_MAX } from '../../protocol/agreement.ts';
 import { check, checkNames } from '../checks.ts';
+import type { Logger } from '../logger.ts';
 import { FULL_MESH_MAX } from '../neighbours.ts';
 import type { Node } from '../node.ts';
 import type { WaitOptions } from '../waiters.ts';
@@ -13,6 +14,8 @@ import { reportOf } from './report.ts';
 
 /** How long a command waits for members that are still connecting. */
 const CONNECT_MS = 2_000;
+/** How long a leaving voter waits for a successor that is listed but not connected. Redialling takes up to 5 s. */
+const SUCCESSOR_MS = 10_000;
 /** The pause between looks at the links, and between attempts to hand over a vote. */
 const RETRY_MS = 50;
 /** The default timeout of `leave`. */
@@ -33,10 +36,12 @@ const OBSTACLES = {
 export class Operator implements AgreementOperator {
   readonly #driver: Driver;
   readonly #node: Node;
+  readonly #logger: Logger;
 
-  constructor(driver: Driver, node: Node) {
+  constructor(driver: Driver, node: Node, logger: Logger) {
     this.#driver = driver;
     this.#node = node;
+    this.#logger = logger;
   }
 
   status(): AgreementReport {
@@ -97,7 +102,7 @@ export class Operator implements AgreementOperator {
   }
 
   /**
-   * Passes this member's vote to another member, or gives it up if all others vote already. Returns the options for the
+   * Passes this member's vote to another member, or gives it up if none can take it. Returns the options for the
    * rest of leaving, or undefined at once if it has no vote and cannot be given one.
    * Rejects with `LeaveFailed` or the signal's reason.
    */
@@ -131,6 +136,8 @@ export class Operator implements AgreementOperator {
     let reason = 'The voters did not answer.';
     const revision = await this.#lastChosenAt(either);
     const { state } = this.#driver;
+    const voterCount = state.status().voters.length;
+    await this.#awaitSuccessor(timeoutMs / 2, either);
     const mayVote = (): boolean =>
       this.#isVoter(this.#node.id) ||
       (this.#isAvailable() && (state.revision < revision || state.status().isChangingVoters));
@@ -138,15 +145,31 @@ export class Operator implements AgreementOperator {
       signal?.throwIfAborted();
       if (this.#driver.failure !== null) throw leaveFailed(STOPPED);
       if (timeout.aborted) throw leaveFailed(`${reason} ${CHOOSE_VOTERS}`);
-      if (this.#isVoter(this.#node.id)) reason = (await this.#askForSuccessors(either)) ?? reason;
+      if (this.#isVoter(this.#node.id)) reason = (await this.#askForNextVoters(either)) ?? reason;
       if (mayVote()) await sleep(RETRY_MS);
     }
+    const voters = state.status().voters.length;
+    if (voters < voterCount)
+      this.#logger.warn({ voters }, 'fewer voters remain; add a member and name it with "hearsay agreement voters"');
     return { signal, timeoutMs: Math.max(1, Math.round(endMs - performance.now())) };
   }
 
+  /**
+   * In a rolling deploy, the successor is ready as soon as it has met one member. This node may not be connected to it
+   * yet, or may not even have heard of it, so it waits a moment even if it knows of no candidate.
+   */
+  async #awaitSuccessor(limitMs: number, signal: AbortSignal): Promise<void> {
+    const beginMs = performance.now();
+    while (this.#isVoter(this.#node.id) && this.#isAvailable() && !signal.aborted && this.#successor() === undefined) {
+      const waitMs = this.#candidates().length > 0 ? SUCCESSOR_MS : CONNECT_MS;
+      if (performance.now() - beginMs >= Math.min(waitMs, limitMs)) return;
+      await sleep(RETRY_MS);
+    }
+  }
+
   /** Returns the reason if it is refused. */
-  async #askForSuccessors(signal: AbortSignal): Promise<string | null> {
-    const voters = this.#successors();
+  async #askForNextVoters(signal: AbortSignal): Promise<string | null> {
+    const voters = this.#nextVoters();
     if (voters.length === 0) return 'No other member is connected and staying.';
     try {
       await this.#driver.command({ type: 'voters', voters }, signal);
@@ -157,16 +180,31 @@ export class Operator implements AgreementOperator {
     }
   }
 
-  /** The voters without this node. A member that is up, connected and staying takes its place, if there is one. */
-  #successors(): string[] {
+  /** The voters without this node. A successor takes its place, if there is one. */
+  #nextVoters(): string[] {
     const current = this.#members();
     const named = this.#driver.state.status().voters.map(({ node }) => node);
     const others = named.filter((id) => id !== this.#node.id && current.includes(id));
-    const { lanes, state } = this.#driver;
-    const isFit = (node: string): boolean =>
-      !named.includes(node) && lanes.reachOf(node) === 'open' && !state.isPeerLeaving(node);
-    const next = this.#node.members().find(({ node, status }) => status === 'up' && isFit(node));
-    return (next === undefined ? others : [...others, next.node]).slice(0, VOTERS_MAX);
+    const successor = this.#successor();
+    return (successor === undefined ? others : [...others, successor]).slice(0, VOTERS_MAX);
+  }
+
+  #successor(): string | undefined {
+    return this.#candidates().find((node) => this.#driver.lanes.reachOf(node) === 'open');
+  }
+
+  /**
+   * The members that stay and have no vote, with those that are up first. One that is still catching up can vote,
+   * because the leader sends it the table apart from the data.
+   */
+  #candidates(): string[] {
+    const { state } = this.#driver;
+    const named = state.status().voters.map(({ node }) => node);
+    const members = this.#node.members().filter(({ role }) => role === 'member');
+    return ['up', 'joining']
+      .flatMap((wanted) => members.filter(({ status }) => status === wanted))
+      .map(({ node }) => node)
+      .filter((node) => !named.includes(node) && !state.isPeerLeaving(node));
   }
 
   /** Throws `AgreementRefused` for a voter that a quorum can still replace. */
