@@ -333,10 +333,12 @@ function joinLine(store: Store, options: Settings, { key, isNewKey }: Credential
   // Derive the directory from the port, so that it differs from this node's even if this node was started the same way.
   const elsewhere = isLoopbackHost(options.host) ? ` --dir ./.hearsay-${next} --port ${next}` : '';
   if (key === undefined) return `${command.start}${elsewhere} --join ${url}`;
+  // Output that is not a terminal ends up in a log, which more people can read than the key file.
+  const showsKey = isNewKey && isTerminal;
   // Only local nodes can join a loopback node, and they can read its key file.
-  if (!isNewKey && isLoopbackHost(options.host))
+  if (!showsKey && isLoopbackHost(options.host))
     return `${command.start}${elsewhere} --key-file ${keyFileOf(options.dir)} --join ${url}`;
-  if (!isNewKey) return `${command.client} invite${port === PORT_DEFAULT ? '' : ` --url ${url}`} prints the command`;
+  if (!showsKey) return `${command.client} invite${port === PORT_DEFAULT ? '' : ` --url ${url}`} prints the command`;
   if (options.lan !== true) return inviteLine(command.start + elsewhere, key, url);
   const lanPort = options.lanPort === undefined ? '' : ` --lan-port ${options.lanPort}`;
   return inviteLine(command.start + elsewhere + lanPort, key, null);

@@ -5,7 +5,7 @@ import { createInterface } from 'node:readline';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 
-const program = fileURLToPath(new URL('../../dist/bin/hearsay.js', import.meta.url));
+const PROGRAM = fileURLToPath(new URL('../../dist/bin/hearsay.js', import.meta.url));
 
 /** What the tests' own environment could change: colours, the way npm started us, where a node is. */
 const environment = Object.fromEntries(
@@ -24,6 +24,10 @@ export interface RunningOptions {
   readonly cwd?: string | undefined;
   /** A shell command to run first, in the shell that becomes the program: for its limits. */
   readonly first?: string | undefined;
+  /** The path of another copy of the program. */
+  readonly program?: string | undefined;
+  /** Runs it on a terminal, made by util-linux's `script`. Both output streams then arrive on standard output. */
+  readonly isOnTerminal?: boolean | undefined;
 }
 
 export interface RunOptions extends RunningOptions {
@@ -48,9 +52,17 @@ const nodeArgs = (args: readonly string[]): string[] =>
     ? ['--import', `data:text/javascript,${encodeURIComponent(LOOPBACK_ALONE)}`]
     : [];
 
-function launch(args: readonly string[], { env, cwd, first }: RunningOptions = {}): ChildProcess {
+function launch(args: readonly string[], given: RunningOptions = {}): ChildProcess {
+  const { env, cwd, first, program = PROGRAM, isOnTerminal = false } = given;
   const options = { env: { ...environment, ...env }, cwd, stdio: 'pipe' } as const;
   const words = [...nodeArgs(args), program, ...args];
+  if (isOnTerminal) {
+    const line = [process.execPath, ...words].map((word) => `'${word.replaceAll("'", `'\\''`)}'`).join(' ');
+    return spawn('script', ['-qec', `exec ${line}`, '/dev/null'], {
+      ...options,
+      env: { ...options.env, NO_COLOR: '1' },
+    });
+  }
   if (first === undefined) return spawn(process.execPath, words, options);
   return spawn('sh', ['-c', `${first} && exec "$@"`, 'sh', process.execPath, ...words], options);
 }

@@ -689,13 +689,21 @@ describe('start', () => {
     throw new Error((await node.end).err);
   }
 
-  test('one that others can reach has a key, made for a new directory, and the line it prints joins it', async () => {
+  /** Runs the command that the introduction names in place of the key. */
+  async function invitationOf(introduction: string): Promise<string> {
+    const [, words = ''] = /to join +node .*hearsay.js (invite .*) prints the command\n/.exec(introduction) ?? [];
+    return (await run(words.split(' '))).out;
+  }
+
+  test('one that others can reach has a key, made for a new directory, and the line that invite prints joins it', async () => {
     const dir = newDir();
     const first = new Running(['start', '--port', '0', '--dir', dir, '--host', '0.0.0.0', '--name', 'ann']);
     nodes.push(first);
     const text = await introductionOf(first);
     const [, key = '', url = ''] =
-      /to join +HEARSAY_KEY=(hk1_\S+) node .*hearsay.js start --host 0\.0\.0\.0 --join (http:\S+)\n/.exec(text) ?? [];
+      /^HEARSAY_KEY=(hk1_\S+) node .*hearsay.js start --host 0\.0\.0\.0 --join (http:\S+)\n/.exec(
+        await invitationOf(text),
+      ) ?? [];
     expect(text).toContain('ready      not waiting for any peer');
     if (process.platform !== 'win32') expect(statSync(join(dir, 'cluster.key')).mode & 0o777).toBe(0o600);
 
@@ -742,7 +750,7 @@ describe('start', () => {
       nodes.push(first);
       const text = await introductionOf(first);
       const [, key = ''] =
-        /to join +HEARSAY_KEY=(hk1_\S+) node .*hearsay.js start --lan-port \d+ --lan\n/.exec(text) ?? [];
+        /^HEARSAY_KEY=(hk1_\S+) node .*hearsay.js start --lan\n/.exec(await invitationOf(text)) ?? [];
       expect(key).not.toBe('');
 
       const second = await startNode([...lan, '--dir', newDir(), '--name', 'bob'], { env: { HEARSAY_KEY: key } });
