@@ -35,23 +35,33 @@ export function isOwnHost({ headers, socket }: IncomingMessage): boolean {
 /** Returns the origin of the page that made the request, or undefined if there is no `Origin` header. */
 export const originOf = ({ headers }: IncomingMessage): string | undefined => headers.origin;
 
+/** Headers by which a proxy marks a forwarded request. A page cannot add them to a WebSocket or a form. */
+const PROXY_HEADERS = ['forwarded', 'x-forwarded-for', 'x-real-ip', 'via'] as const;
+
+export const isProxied = ({ headers }: IncomingMessage): boolean =>
+  PROXY_HEADERS.some((name) => headers[name] !== undefined);
+
+export const isEncrypted = ({ socket }: IncomingMessage): boolean =>
+  (socket as { encrypted?: boolean }).encrypted === true;
+
 /**
  * Returns true if the browser reports that a page from another origin made the request. An origin that matches `Host`
- * counts as the node's own. If the request proves no token or key, `Host` must also pass `isOwnHost`. With a proof,
- * that check is unnecessary, because a DNS-rebinding page has no token or key.
+ * counts as the node's own, if `Host` passes `isOwnHost`. `isAnyHostSafe` skips that check. Set it if the request must
+ * prove a token or key, which a DNS-rebinding page does not have.
  */
-export function isForeignPage(request: IncomingMessage, isProven: boolean): boolean {
+export function isForeignPage(request: IncomingMessage, isAnyHostSafe: boolean): boolean {
   const { origin, host, 'sec-fetch-site': site } = request.headers;
   if (site !== undefined && site !== 'same-origin' && site !== 'none') return true;
   if (origin === undefined) return false;
+  // A proxy that terminates TLS forwards the request of an https page in plain HTTP.
+  const mayHaveTls = request.headers['x-forwarded-proto'] !== undefined || isProxied(request);
+  if (isAnyHostSafe && mayHaveTls && origin === `https://${host}`) return false;
   const isSame = origin === `${isEncrypted(request) ? 'https' : 'http'}://${host}`;
-  return !isSame || !(isProven || isOwnHost(request));
+  return !isSame || !(isAnyHostSafe || isOwnHost(request));
 }
 
-const isEncrypted = ({ socket }: IncomingMessage): boolean => (socket as { encrypted?: boolean }).encrypted === true;
-
 export interface Pages {
-  /** Allowed page origins, in addition to the node's own. */
+  /** Allowed page origins, in addition to the one that matches `Host`. */
   readonly origins: readonly string[];
   /** True if every connection must first prove a token or the cluster key. */
   readonly hasKey: boolean;
@@ -59,10 +69,12 @@ export interface Pages {
 
 /**
  * Returns the reason why a page may not sync with this node. Returns undefined for allowed pages and other programs.
+ * The origin comes last, because a close frame truncates a long reason.
  */
 export function refusalOfUpgrade(request: IncomingMessage, { origins, hasKey }: Pages): string | undefined {
   const origin = originOf(request);
   if (hasKey && origins.includes(origin ?? '')) return undefined;
   if (!isForeignPage(request, hasKey)) return undefined;
-  return `A web page from ${origin ?? 'another site'} may not connect to this node.`;
+  const what = `a web page from ${origin ?? 'another site'}`;
+  return hasKey ? `This node does not allow ${what}.` : `This node has no cluster key, so it does not allow ${what}.`;
 }

@@ -87,7 +87,11 @@ export type HandshakeCode =
   | 'HandshakeTimeout'
   /** The peer sent something that is not a handshake message. */
   | 'Malformed'
-  /** This node or the peer has too many handshakes in progress. */
+  /** The peer does not allow the origin of this web page. */
+  | 'OriginForbidden'
+  /** The peer accepts no WebSocket at the dialled path. */
+  | 'RouteUnknown'
+  /** This node or the peer has too many connections, or too many handshakes in progress. */
   | 'Refused'
   /** The connection broke. */
   | 'Lost';
@@ -101,6 +105,8 @@ const SAID: ReadonlySet<string> = new Set<HandshakeCode>([
   'VersionMismatch',
   'HandshakeTimeout',
   'Malformed',
+  'OriginForbidden',
+  'RouteUnknown',
   'Refused',
 ]);
 
@@ -121,7 +127,9 @@ export const TEXTS: Readonly<Record<HandshakeCode, string>> = {
   InvalidToken: 'the token is too new for the member. Upgrade the member',
   HandshakeTimeout: 'the handshake timed out',
   Malformed: 'it sent an invalid handshake message',
-  Refused: 'too many handshakes are in progress',
+  OriginForbidden: 'it does not allow the origin of this page. Its log says how to allow it',
+  RouteUnknown: 'it accepts no WebSocket at this path',
+  Refused: 'too many connections or handshakes are open',
   Lost: 'the connection was lost',
 };
 

@@ -9,6 +9,7 @@ import { generateKey, open, type Store } from '../../src/index.ts';
 import { ask } from '../support/http-fake.ts';
 
 const LISTED = 'https://app.example';
+const PROXIED = { 'x-forwarded-proto': 'https' };
 const HEARD = 'heard';
 const FORBIDDEN = 'OriginForbidden';
 
@@ -45,6 +46,16 @@ describe('a page may sync', () => {
     ['of another site', { origin: 'https://evil.example' }, FORBIDDEN, FORBIDDEN],
     ['of another port', { host: 'localhost:PORT', origin: 'http://localhost:1' }, FORBIDDEN, FORBIDDEN],
     ['of another scheme', { host: 'localhost:PORT', origin: 'https://localhost:PORT' }, FORBIDDEN, FORBIDDEN],
+    ['behind a TLS proxy', { host: 'kv.test', origin: 'https://kv.test', ...PROXIED }, HEARD, FORBIDDEN],
+    ['behind a TLS proxy', { host: 'kv.test', origin: 'https://kv.test', via: '2.0 Caddy' }, HEARD, FORBIDDEN],
+    ['behind a local TLS proxy', { host: 'localhost', origin: 'https://localhost', ...PROXIED }, HEARD, FORBIDDEN],
+    [
+      'of another site, behind it',
+      { host: 'kv.test', origin: 'https://evil.example', ...PROXIED },
+      FORBIDDEN,
+      FORBIDDEN,
+    ],
+    ['of another port, behind it', { host: 'kv.test', origin: 'https://kv.test:1', ...PROXIED }, FORBIDDEN, FORBIDDEN],
     ['of a file', { origin: 'null' }, FORBIDDEN, FORBIDDEN],
     ['that is framed', { host: 'x:1', origin: 'http://x:1', 'sec-fetch-site': 'cross-site' }, FORBIDDEN, FORBIDDEN],
   ] as const)('%s %j: with a key %s, without %s', async (_, headers, withKey, without) => {
