@@ -14,6 +14,7 @@ import { type AddressInfo, connect } from 'node:net';
 import { resolve } from 'node:path';
 import type { Duplex } from 'node:stream';
 import {
+  type CommonServerOptions,
   normalizePath,
   type Plugin,
   type PreviewServer,
@@ -26,6 +27,7 @@ import { isForeignPage } from '../http/browsers.ts';
 import type { OpenOptions } from '../node/options.ts';
 import type { Store } from '../store/store.ts';
 import { SYNC_PATH } from '../transport/contract.ts';
+import { isAllowedHost } from './allowed-hosts.ts';
 
 /** The options of `open`. `dir` is relative to Vite's root, and defaults to `.hearsay-dev`. */
 export interface DevNodeOptions extends Omit<OpenOptions, 'listen'> {
@@ -82,7 +84,9 @@ function attach(server: Server, options: DevNodeOptions): void {
   httpServer.on('upgrade', (request: IncomingMessage, socket: Duplex, head: Buffer) => {
     if (request.url?.split('?', 1)[0] !== SYNC_PATH) return;
     socket.on('error', () => {});
-    void node.then((store) => (store?.port ? forward(request, socket, head, store.port) : socket.destroy()));
+    const isHostSafe = options.key !== undefined || isAllowedHost(request, settingsOf(server).allowedHosts);
+    const isOwn = !isForeignPage(request, isHostSafe);
+    void node.then((store) => (store?.port ? forward(request, socket, head, store.port, isOwn) : socket.destroy()));
   });
   httpServer.once('close', () => {
     const failed = (error: Error): void => config.logger.error(`hearsay: the node failed to stop. ${error.message}`);
@@ -121,26 +125,29 @@ async function start(server: Server, bound: AddressInfo, given: DevNodeOptions):
   }
 }
 
+const settingsOf = (server: Server): CommonServerOptions =>
+  'ws' in server ? server.config.server : server.config.preview;
+
 function originOf(server: Server, { port }: AddressInfo): string {
-  const { https, host } = 'ws' in server ? server.config.server : server.config.preview;
+  const { https, host } = settingsOf(server);
   const name = typeof host !== 'string' || host === '0.0.0.0' || host === '::' ? 'localhost' : host;
   return `${https === undefined ? 'http' : 'https'}://${name.includes(':') ? `[${name}]` : name}:${port}`;
 }
 
 /**
- * The node cannot recognise a page of this server that was loaded over https or from another device. So the origin is
- * checked here, and removed if it passes. Otherwise it is left for the node, which tells the page why it is refused.
+ * The node cannot recognise a page of this server that was loaded over https, by a name or from another device. So the
+ * origin of such a page (`isOwn`) is removed. Any other is left for the node, which tells the page why it is refused.
  */
-function forward(request: IncomingMessage, socket: Duplex, head: Buffer, port: number): void {
+function forward(request: IncomingMessage, socket: Duplex, head: Buffer, port: number, isOwn: boolean): void {
   if (socket.destroyed) return;
-  const removed = isForeignPage(request, false) ? [] : ['origin', 'sec-fetch-site'];
+  const removed = isOwn ? ['origin', 'sec-fetch-site'] : [];
   const lines = Object.entries(request.headers)
     .filter(([name]) => !removed.includes(name))
     .map(([name, value]) => `${name}: ${String(value)}\r\n`);
   const upstream = connect({ host: '127.0.0.1', port, noDelay: true });
   upstream.on('error', () => socket.destroy());
   socket.on('close', () => upstream.destroy());
-  upstream.write(`GET ${SYNC_PATH} HTTP/1.1\r\n${lines.join('')}\r\n`, 'latin1');
+  upstream.write(`GET ${request.url} HTTP/1.1\r\n${lines.join('')}\r\n`, 'latin1');
   upstream.write(head);
   socket.pipe(upstream).pipe(socket);
 }

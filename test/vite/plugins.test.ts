@@ -6,9 +6,12 @@ import { dirname, join } from 'node:path';
 import { build, createLogger, createServer, type InlineConfig, type Plugin, preview } from 'vite';
 import { expect, test } from 'vitest';
 import { WebSocket } from 'ws';
+import { filesOf } from '../../src/files/index.ts';
+import { generateKey, type Store } from '../../src/index.ts';
 import { SUBPROTOCOL } from '../../src/transport/contract.ts';
-import { hearsay, offline } from '../../src/vite/index.ts';
+import { type DevNodeOptions, hearsay, offline } from '../../src/vite/index.ts';
 import { eventually } from '../support/eventually.ts';
+import { ask } from '../support/http-fake.ts';
 import { afterEachTidy, later, openStore, temporaryDir } from '../support/stores.ts';
 
 afterEachTidy();
@@ -57,18 +60,77 @@ test("the node syncs through Vite's port, and keeps its data across a restart an
   expect(logged).toEqual([]);
 });
 
+test("spaces, files and locks work through Vite's port", async () => {
+  const opened: Store[] = [];
+  const plugin = hearsay({ onOpen: (store) => opened.push(store) });
+  const origin = originOf(await startVite(configOf(temporaryDir(), plugin)));
+  const home = await leafOf(origin);
+  const [node] = opened as [Store];
+  await node.spaces.enable({ copies: 3 });
+  await node.agreement.init();
+  // A leaf also dials the advertised address, which is Vite's.
+  expect(home.status().members.flatMap(({ addresses }) => addresses)).toEqual([origin]);
+
+  const team = await openStore({ storage: 'memory', role: 'leaf', space: 'team:7', join: [origin] });
+  await team.with({ w: 'one' }).register('drink').set('tea');
+  expect((await node.space('team:7')).register('drink').get()).toBe('tea');
+  await filesOf(home).put('photo', new Blob(['pixels']));
+  await home.synced();
+  expect(await (await filesOf(node).get('photo'))?.text()).toBe('pixels');
+  expect(await home.lock('report', () => 'held')).toBe('held');
+});
+
+/** The node closes an accepted connection with `BadMessage`, because of the text that is sent. */
+const ACCEPTED = 'BadMessage';
+const FORBIDDEN = 'OriginForbidden';
+
+async function outcomeOf(server: string, headers: Record<string, string>): Promise<string> {
+  const socket = new WebSocket(`${server}/v1/sync`, SUBPROTOCOL, { headers });
+  later(() => socket.terminate());
+  socket.on('open', () => socket.send('not a message'));
+  return String((await once(socket, 'close'))[1]).split(':')[0] as string;
+}
+
+const pageAt = (host: string): Record<string, string> => ({ host, origin: `http://${host}` });
+
+async function viteAllowing(allowedHosts: string[] | true, options: DevNodeOptions = {}): Promise<string> {
+  const config = configOf(temporaryDir(), hearsay({ storage: 'memory', ...options }));
+  return originOf(await startVite({ ...config, server: { ...config.server, allowedHosts } }));
+}
+
 test("only the server's own pages may sync, and the HTTP API is not forwarded", async () => {
-  const origin = originOf(await startVite(configOf(temporaryDir(), hearsay({ storage: 'memory' }))));
-  const outcomeOf = async (headers: Record<string, string>): Promise<string> => {
-    const socket = new WebSocket(`${origin}/v1/sync`, SUBPROTOCOL, { headers });
-    later(() => socket.terminate());
-    socket.on('open', () => socket.send('not a message'));
-    return String((await once(socket, 'close'))[1]).split(':')[0] as string;
-  };
-  expect(await outcomeOf({ origin })).toBe('BadMessage');
-  expect(await outcomeOf({ origin: 'http://other.test' })).toBe('OriginForbidden');
-  expect(await outcomeOf({ origin: 'http://other.test', host: 'other.test' })).toBe('OriginForbidden');
+  const origin = await viteAllowing([]);
+  expect(await outcomeOf(origin, { origin })).toBe(ACCEPTED);
+  expect(await outcomeOf(origin, { origin: 'http://other.test' })).toBe(FORBIDDEN);
+  expect(await outcomeOf(origin, { origin: 'http://other.localhost' })).toBe(FORBIDDEN);
+  expect(await outcomeOf(origin, pageAt('other.test'))).toBe(FORBIDDEN);
   expect((await fetch(`${origin}/v1/status`)).status).toBe(404);
+});
+
+test('a page may sync under exactly the host names that Vite serves', async () => {
+  const origin = await viteAllowing(['laptop.test', '.tunnel.test']);
+  const allowed = [
+    'app.localhost:5173',
+    '192.0.2.7:5173',
+    '[fd00::7]:5173',
+    'laptop.test',
+    'tunnel.test',
+    'a.tunnel.test',
+  ];
+  const others = ['applocalhost', 'localhost.other.test', '192.0.2.7.other.test', 'a.laptop.test', 'atunnel.test'];
+  for (const host of [...allowed, ...others]) {
+    const { status } = await ask(Number(new URL(origin).port), '/@vite/client', { headers: { host } });
+    const expected = allowed.includes(host) ? [200, ACCEPTED] : [403, FORBIDDEN];
+    expect([status, await outcomeOf(origin, pageAt(host))], host).toEqual(expected);
+  }
+  const tunnelled = (host: string) => ({ host, origin: `https://${host}`, 'x-forwarded-proto': 'https' });
+  expect(await outcomeOf(origin, tunnelled('a.tunnel.test'))).toBe(ACCEPTED);
+  expect(await outcomeOf(origin, tunnelled('other.test'))).toBe(FORBIDDEN);
+});
+
+test('`allowedHosts: true` does not open a node without a key to DNS rebinding', async () => {
+  expect(await outcomeOf(await viteAllowing(true), pageAt('other.test'))).toBe(FORBIDDEN);
+  expect(await outcomeOf(await viteAllowing(true, { key: generateKey() }), pageAt('other.test'))).toBe(ACCEPTED);
 });
 
 test("Vite serves no file of a node's directory, and still hides what it hides by default", async () => {
