@@ -59,9 +59,13 @@ const TABLE_OPTIONS = [
   'headerLine',
   'allowShortRows',
   'lastRow',
+  'totals',
   'text',
   'number',
 ] as const;
+
+const GUESSED =
+  'Read as an export, because the first line looks like a line of one. To import each line as a row instead, add --format jsonl.';
 
 export async function importValues(file: string, options: ImportOptions): Promise<void> {
   const { format, skip } = options;
@@ -71,16 +75,17 @@ export async function importValues(file: string, options: ImportOptions): Promis
     throw usageFailure('--skip and --format export cannot be combined with the options for CSV and JSON.');
   const input = await openInput(file);
   try {
-    if (isTable || !(isExport || input.isOwn)) await importTable(file, await readAll(input), options);
-    else if (options.dryRun) await previewExport(file, input.chunks, options);
-    else await importExport(file, input.chunks, options);
+    if (isTable || (!isExport && input.kind === 'other')) return await importTable(file, await readAll(input), options);
+    const warnings = !isExport && input.kind === 'items' ? [GUESSED] : undefined;
+    if (warnings !== undefined && !options.json) note(GUESSED);
+    await (options.dryRun ? previewExport : importExport)(file, input.chunks, options, warnings);
   } finally {
     await input.close();
   }
 }
 
 /** Checks the syntax of an export and shows its first items. Only a node checks the items themselves. */
-async function previewExport(file: string, chunks: AsyncIterable<Buffer>, options: ImportOptions): Promise<void> {
+async function previewExport(file: string, chunks: AsyncIterable<Buffer>, options: ImportOptions, warnings?: readonly string[]): Promise<void> {
   const { json, skip = 0, prefix = '' } = options;
   const first: object[] = [];
   let [at, itemCount, openCount] = [0, 0, 0];
@@ -94,7 +99,7 @@ async function previewExport(file: string, chunks: AsyncIterable<Buffer>, option
     }
   }
   if (openCount > 0) throw new Failure(EXIT.failed, 'InvalidItem', truncated(at).message);
-  if (json) return await printJson({ file, format: 'export', items: itemCount, first });
+  if (json) return await printJson({ file, format: 'export', items: itemCount, first, warnings });
   await print(`format     export\nitems      ${count(itemCount)}\n`);
   for (const item of first) await print(cutLine(jsonText(item).slice(0, 4 * SHOWN_COLUMNS), SHOWN_COLUMNS));
   note('Dry run: nothing was written.');
@@ -105,7 +110,7 @@ function prefixed(json: object, prefix: string): object {
   return prefix === '' || typeof key !== 'string' ? json : { ...json, key: prefix + key };
 }
 
-async function importExport(file: string, chunks: AsyncIterable<Buffer>, options: ImportOptions): Promise<void> {
+async function importExport(file: string, chunks: AsyncIterable<Buffer>, options: ImportOptions, warnings?: readonly string[]): Promise<void> {
   const { json, skip = 0, prefix = '' } = options;
   await using source = await sourceOf(options);
   const total = file === '-' ? null : await sizeOf(file);
@@ -190,7 +195,7 @@ async function importExport(file: string, chunks: AsyncIterable<Buffer>, options
     process.off('SIGINT', interrupt);
   }
   progress.end();
-  if (json) await printJson({ file, lines: lineCount, ...all, isWhole });
+  if (json) await printJson({ file, lines: lineCount, ...all, isWhole, warnings });
   else note(`${count(all.written)} written, ${count(all.unchanged)} unchanged, ${count(all.expired)} expired`);
   if (!isWhole && !json)
     note('The file may be incomplete: it has no end line, or its end line counts a different number of items.');

@@ -102,6 +102,7 @@ export function defineCare(program: Command): void {
     )
     .option('--allow-short-rows', 'CSV: treat cells missing from the end of a row as empty')
     .addOption(new Option('--last-row <action>', 'CSV: what to do with a last row of totals').choices(['keep', 'skip']))
+    .addOption(new Option('--totals <action>', 'CSV: what to do with all rows of totals').choices(['keep', 'skip']))
     .option('--text <column>', 'CSV: keep this column as text; repeatable', collect)
     .option('--number <column>', 'CSV: read this column as numbers, such as 9.50 or 9,5; repeatable', collect)
     .option('--skip <lines>', 'export: skip this many lines first', parseCount(0, Number.MAX_SAFE_INTEGER))

@@ -8,9 +8,11 @@
 import type { Value } from '../../src/index.ts';
 import { shellWord } from '../format.ts';
 import { type Column, columnOf, KEY_HEADER, textOf, valueOf } from './cells.ts';
-import { type Layout, layoutOf, widthOf } from './layout.ts';
+import { type CsvRecord, type Layout, layoutOf, widthOf } from './layout.ts';
+import { headerMatcher, totalsRows } from './summary-rows.ts';
 import {
   type Cell,
+  count,
   emptyKey,
   isPairs,
   keyColumnOf,
@@ -27,15 +29,19 @@ type ColumnType = 'text' | 'number' | 'boolean';
 
 export function csvTable(text: string, options: TableOptions): Table {
   const layout = layoutOf(text, options);
-  const { delimiter, header, records } = layout;
+  const { delimiter, header } = layout;
   const isExport = header.cells.includes(KEY_HEADER);
   const names = header.cells.slice(0, widthOf(header.cells)).map((name) => (isExport ? name : name.trim()));
   const present = names.filter((name) => name !== '');
   checkShape(layout, names, options);
   if (isExport) return exportedTable(layout, names, options);
-  if (options.lastRow === undefined) checkTotals(layout, present.length);
   const keyColumn = keyColumnOf(present, options.key, header.line);
   const keyAt = names.indexOf(keyColumn);
+  checkOneHeader(layout, headerMatcher(names, keyColumn));
+  const totals = new Set(totalsToSkip(layout, present.length, keyAt, options));
+  const records = layout.records.filter((record) => !totals.has(record));
+  const grouping = groupingIn(records, delimiter);
+  const mayGroup = names.map((_, at) => grouping(at) === 'likely');
   for (const name of [...(options.text ?? []), ...(options.number ?? [])])
     if (!present.includes(name))
       throw refusal(
@@ -44,15 +50,20 @@ export function csvTable(text: string, options: TableOptions): Table {
       );
   const types = names.map((name, at): ColumnType => {
     if (options.text?.includes(name) || (name === 'id' && at === keyAt)) return 'text';
-    return options.number?.includes(name) ? 'number' : typeOf(layout, at);
+    return options.number?.includes(name) ? 'number' : typeOf(records, at, mayGroup[at] as boolean);
   });
   const hasPairs = isPairs(present, keyColumn);
   const columns = names.map((name, at) => ({ name, type: types[at] as string })).filter(({ name }) => name !== '');
   return {
     detected: { format: 'csv', delimiter, headerLine: header.line, keyColumn, columns },
-    warnings: names.flatMap((name, at) =>
-      types[at] === 'text' && at !== keyAt && !options.text?.includes(name) ? whyText(layout, name, at) : [],
-    ),
+    warnings: [
+      ...(totals.size > 0 ? [`Rows of totals left out: ${count(totals.size)}.`] : []),
+      ...names.flatMap((name, at) => {
+        if (at === keyAt || options.text?.includes(name)) return [];
+        if (types[at] === 'text') return whyText(records, name, at, mayGroup[at] as boolean);
+        return grouping(at) === 'possible' && !options.number?.includes(name) ? whyFraction(records, name, at) : [];
+      }),
+    ],
     *rows() {
       for (const { line, cells } of records) {
         const key = cells[keyAt]?.trim() ?? '';
@@ -61,7 +72,7 @@ export function csvTable(text: string, options: TableOptions): Table {
         for (const [at, cell] of cells.entries()) {
           if (cell === '' || (hasPairs && at === keyAt)) continue;
           const name = names[at] as string;
-          if (types[at] === 'number') fields.push([name, numberOf(cell, name, line, delimiter)]);
+          if (types[at] === 'number') fields.push([name, numberOf(cell, name, line, mayGroup[at] as boolean)]);
           else fields.push([name, types[at] === 'boolean' ? cell.toLowerCase() === 'true' : cell]);
         }
         const parts = hasPairs ? fields.flatMap(([, value]) => plainCells(value)) : rowCells(key, fields, keyColumn);
@@ -97,39 +108,69 @@ function checkShape({ header, records }: Layout, names: readonly string[], { all
         `Line ${line} has a value in column ${unnamed + 1}, which has no name on line ${header.line}.`,
         'Name the column. If that line is not the header, use --header-line.',
       );
-    if (names.length > 1 && names.every((name, at) => name === cells[at]))
-      throw refusal(`Line ${line} repeats the header.`, 'Remove it, or import each table from its own file.');
   }
 }
 
-const TOTALS = /^(?:(?:grand |sub)?totals?|totale|totaal|sum|summe|gesamt)\s*:?$/i;
+function checkOneHeader({ records }: Layout, isHeader: (cells: readonly string[]) => boolean): void {
+  const repeated = records.find(({ cells }) => isHeader(cells));
+  if (repeated !== undefined)
+    throw refusal(`Line ${repeated.line} repeats the header.`, 'Remove it, or import each table from its own file.');
+}
 
-/** Throws if the last row starts with a word such as "Total" and has gaps. */
-function checkTotals({ records }: Layout, columnCount: number): void {
-  const { line, cells = [] } = records.at(-1) ?? {};
-  const filled = cells.filter((cell) => cell !== '');
-  if (filled.length < columnCount && TOTALS.test(filled[0] ?? ''))
-    throw refusal(`Line ${line} could be a row of totals.`, 'Use --last-row skip, or --last-row keep.');
+/** Throws if there are rows of totals, and the options do not say what to do with them. */
+function totalsToSkip({ records }: Layout, columnCount: number, keyAt: number, options: TableOptions): CsvRecord[] {
+  if (options.totals === 'keep') return [];
+  const isDecided = (record: CsvRecord): boolean => options.lastRow === 'keep' && record === records.at(-1);
+  const totals = totalsRows(records, columnCount, keyAt).filter((record) => !isDecided(record));
+  const [first] = totals;
+  if (first === undefined || options.totals === 'skip') return totals;
+  throw refusal(`Line ${first.line} could be a row of totals.`, 'Use --totals skip, or --totals keep.');
 }
 
 /** Spreadsheets keep 15 digits. A longer integer is an identifier. */
 const LONG_INTEGER = /^-?\d{16,}$/;
 const THOUSANDS = /^[+-]?[1-9]\d{0,2}[.,]\d{3}$/;
 
-/** Whether a cell reads back as typed. Where spreadsheets save with semicolons, 1.234 usually means 1234. */
-const isNumber = (cell: string, delimiter: string): boolean =>
+/** A number with a decimal comma or two thousands points, and perhaps a unit: `9,50 €`, `1.234,567`, `1.234.567`. */
+const COMMA_STYLE = /^[+-]?(?:\d+,(?:\d{1,2}|\d{4,})|0,\d+|\d{1,3}(?:\.\d{3})+,\d+|[1-9]\d{0,2}(?:\.\d{3}){2})\s?[\p{Sc}%]?$/u;
+
+/**
+ * Returns a function that tells whether `1.234` in a column means 1234. That is likely where spreadsheets save with semicolons, and
+ * beside a decimal comma. With tabs, which spreadsheets use in every language, it is possible. Without semicolons, a cell such as
+ * `0.5` rules it out for its column.
+ */
+function groupingIn(records: readonly CsvRecord[], delimiter: string): (at: number) => 'likely' | 'possible' | 'no' {
+  if (delimiter === ';') return () => 'likely';
+  const hasCommas = records.some(({ cells }) => cells.some((cell) => COMMA_STYLE.test(cell)));
+  const isFraction = (cell = ''): boolean => /^-?\d+\.\d+$/.test(cell) && !THOUSANDS.test(cell);
+  return (at) => {
+    if ((!hasCommas && delimiter === ',') || records.some(({ cells }) => isFraction(cells[at]))) return 'no';
+    return hasCommas ? 'likely' : 'possible';
+  };
+}
+
+function whyFraction(records: readonly CsvRecord[], name: string, at: number): string[] {
+  const { line, cells } = records.find((record) => THOUSANDS.test(record.cells[at] ?? '')) ?? {};
+  if (cells === undefined) return [];
+  return [
+    `Column ${quoted(name)} is read with a decimal point. If ${cells[at]} on line ${line} is a whole number, use --text ${shellWord(name)}`,
+  ];
+}
+
+/** Whether a cell reads back as typed. With `mayGroup`, 1.234 may mean 1234, so it does not. */
+const isNumber = (cell: string, mayGroup: boolean): boolean =>
   /^-?\d+(?:\.\d+)?$/.test(cell) &&
   !LONG_INTEGER.test(cell) &&
-  !(delimiter === ';' && THOUSANDS.test(cell)) &&
+  !(mayGroup && THOUSANDS.test(cell)) &&
   String(Number(cell)) === cell;
 
 /** Explains a text column that mostly looks like numbers, unless its cause is an identifier such as 007. */
-function whyText({ delimiter, records }: Layout, name: string, at: number): string[] {
+function whyText(records: readonly CsvRecord[], name: string, at: number, mayGroup: boolean): string[] {
   const filled = records.filter(({ cells }) => cells[at]);
   const numeric = filled.filter(({ cells }) =>
     /^[-+−(]?\p{Nd}[\p{Nd}.,\s]*(?:e[+-]?\d+|[-)])?$/iu.test(cells[at] ?? ''),
   );
-  const cause = filled.find(({ cells }) => !isNumber(cells[at] ?? '', delimiter));
+  const cause = filled.find(({ cells }) => !isNumber(cells[at] ?? '', mayGroup));
   const cell = cause?.cells[at] ?? '';
   if (cause === undefined || numeric.length < filled.length / 2) return [];
   if (/^0\d|^\d+\.\d+\./.test(cell) || LONG_INTEGER.test(cell)) return [];
@@ -138,20 +179,20 @@ function whyText({ delimiter, records }: Layout, name: string, at: number): stri
   ];
 }
 
-function typeOf({ delimiter, records }: Layout, at: number): ColumnType {
+function typeOf(records: readonly CsvRecord[], at: number, mayGroup: boolean): ColumnType {
   let type: ColumnType | undefined;
   for (const { cells } of records) {
     const cell = cells[at];
     if (!cell) continue;
-    const own = isNumber(cell, delimiter) ? 'number' : /^(?:true|false)$/i.test(cell) ? 'boolean' : 'text';
+    const own = isNumber(cell, mayGroup) ? 'number' : /^(?:true|false)$/i.test(cell) ? 'boolean' : 'text';
     if (own === 'text' || own !== (type ??= own)) return 'text';
   }
   return type ?? 'text';
 }
 
 /** Also reads the forms that only `--number` accepts, such as 9.50 and 9,5. */
-function numberOf(cell: string, name: string, line: number, delimiter: string): number {
-  if (isNumber(cell, delimiter)) return Number(cell);
+function numberOf(cell: string, name: string, line: number, mayGroup: boolean): number {
+  if (isNumber(cell, mayGroup)) return Number(cell);
   const problem = !/^[+-]?\d+(?:[.,]\d+)?(?:e[+-]?\d\d?)?$/i.test(cell)
     ? 'is not a plain number'
     : THOUSANDS.test(cell)
@@ -166,7 +207,10 @@ function numberOf(cell: string, name: string, line: number, delimiter: string): 
   );
 }
 
-function exportedTable({ delimiter, header, records }: Layout, names: readonly string[], options: TableOptions): Table {
+function exportedTable(layout: Layout, names: readonly string[], options: TableOptions): Table {
+  const { delimiter, header, records } = layout;
+  // A key may be called ~key, so only an exact copy is a header.
+  checkOneHeader(layout, (cells) => names.length > 1 && names.every((name, at) => name === cells[at]?.trimStart()));
   if ((options.key ?? KEY_HEADER) !== KEY_HEADER || options.text !== undefined || options.number !== undefined)
     throw refusal(
       `Line ${header.line} has the column ${KEY_HEADER}, so the file is an export with its own keys and types.`,
@@ -205,7 +249,7 @@ const COUNTER_MAX = 2n ** 58n;
 
 function cellsOf({ field, type }: Column, cell: string, delimiter: string): Cell[] {
   const place = { type, ...(field !== undefined && { fields: [field] }) };
-  if (delimiter === ';' && /^-?\d+,\d+$/.test(cell)) throw new Error('Write numbers with a decimal point.');
+  if (delimiter !== ',' && /^-?\d+,\d+$/.test(cell)) throw new Error('Write numbers with a decimal point.');
   const value = valueOf(cell);
   if (type === 'register') return [{ ...place, value }];
   if (type === 'counter') {

@@ -7,11 +7,11 @@ import { unreadable } from '../text-file.ts';
 import { textLines } from '../text.ts';
 import { unicodeOf } from './decode.ts';
 import { isExportItem } from './json.ts';
-import { FILE_BYTES_MAX, refusal } from './table.ts';
+import { FILE_BYTES_MAX, isKeyName, refusal } from './table.ts';
 
 export interface Input {
-  /** Whether the input starts like an export, or is empty. */
-  readonly isOwn: boolean;
+  /** `export` has a header or is empty. `items` has no header, and only resembles an export. */
+  readonly kind: 'export' | 'items' | 'other';
   /** All of the input. It can be read once. */
   readonly chunks: AsyncIterable<Buffer>;
   close(): Promise<unknown>;
@@ -36,7 +36,7 @@ export async function openInput(file: string): Promise<Input> {
     text = new TextDecoder(unicodeOf(all)).decode(all).replace(/[\0\u001a]/g, ' ');
   }
   return {
-    isOwn: isOwn(text.trim()),
+    kind: kindOf(text.trim()),
     chunks: (async function* () {
       yield* start;
       yield* rest;
@@ -82,17 +82,20 @@ export async function* linesOf(
   }
 }
 
-function isOwn(text: string): boolean {
+function kindOf(text: string): Input['kind'] {
   const [line = ''] = text.split(/[\r\n]/, 1);
-  if (text === '' || text === '{') return true;
-  if (!line.startsWith('{')) return false;
+  if (text === '' || text === '{') return 'export';
+  if (!line.startsWith('{')) return 'other';
   try {
-    const json = JSON.parse(line) as object;
+    const json = JSON.parse(line) as Readonly<Record<string, unknown>>;
     const names = Object.keys(json);
     const isFrame = names.length > 0 && names.every((name) => /^(?:export|createdMs|end|missing)$/.test(name));
-    return isFrame || (names[0] === 'export' && /^\{\s*"export"\s*:\s*\d/.test(line)) || isExportItem(json);
+    // The header of a later version may have more fields.
+    const isHeader = isFrame || (names[0] === 'export' && !names.some((name) => isKeyName(name, undefined)));
+    if (isHeader && typeof json['export'] === 'number') return 'export';
+    return isFrame || isExportItem(json) ? 'items' : 'other';
   } catch {
-    return /^\{\s*["'](?:key|export|end)["']/.test(line);
+    return /^\{\s*["'](?:key|export|end)["']/.test(line) ? 'items' : 'other';
   }
 }
 

@@ -63,7 +63,7 @@ function listTable(format: string, list: readonly Located[], options: TableOptio
   }
   const [first] = list;
   if (first === undefined) return { detected: { format }, rows: () => [] };
-  if (options.key === undefined && isExportItem(first.value))
+  if (options.key === undefined && options.format !== 'jsonl' && isExportItem(first.value))
     throw refusal(
       `Line ${first.line} has an item of an export, but an export has one item per line.`,
       'Convert an array with: jq -c ".[]" FILE. To import the objects as rows, use --key key.',
@@ -100,5 +100,5 @@ export const isExportItem = (value: unknown): boolean =>
   isObject(value) &&
   'key' in value &&
   typeof value['type'] === 'string' &&
-  (/^(?:register|counter|flag|set)(?:$|-)/.test(value['type']) ||
+  (/^(?:register|counter|flag|flag-disable-wins|set|set-remove-wins)$/.test(value['type']) ||
     Object.keys(value).every((name) => ITEM_FIELDS.has(name)));

@@ -44,7 +44,7 @@ export function layoutOf(text: string, options: TableOptions): Layout {
   if (rivalLine !== undefined)
     throw refusal(
       `Both line ${rivalLine} and line ${line} could be the header.`,
-      `Choose one, such as --header-line ${line}`,
+      `Choose one: --header-line ${line}, or --header-line ${rivalLine}`,
     );
   const [header, ...records] = recordsOf(text.slice(skipLines(text, 0, line - 1)), line, delimiter);
   if (header === undefined) throw refusal(`There is no header at or after line ${line}.`, 'Check the file.');
@@ -70,6 +70,15 @@ export const widthOf = (cells: readonly string[]): number => cells.findLastIndex
 
 const filledIn = ({ cells }: CsvRecord): number => cells.filter((cell) => cell !== '').length;
 
+/** Such a row is data, even if one of its cells says "ID". Years are column names. */
+const startsWithRowNumber = ({ cells: [first = ''] }: CsvRecord): boolean => /^\d{1,3}$/.test(first);
+
+/** Whether `above` has a name for each cell of `row`. pandas and R leave the names of index columns, at the start, empty. */
+function couldName(above: CsvRecord, row: CsvRecord): boolean {
+  const indexCount = above.cells.findIndex((cell) => cell !== '');
+  return indexCount < widthOf(row.cells) && filledIn(above) >= filledIn({ ...row, cells: row.cells.slice(indexCount) });
+}
+
 interface Guess {
   readonly delimiter: string;
   /** The line of the header. */
@@ -90,8 +99,10 @@ function guessOf(sample: string, first: number, delimiter: string, { key, header
     if (!(error instanceof CsvError)) throw error;
   }
   const candidates = headerLine === undefined ? records : records.slice(0, 1);
-  const named = candidates.filter(({ cells }) =>
-    cells.some((cell) => cell === KEY_HEADER || isKeyName(cell.trim(), key)),
+  const named = candidates.filter(
+    (record, at) =>
+      record.cells.some((cell) => cell === KEY_HEADER || isKeyName(cell.trim(), key)) &&
+      !(at > 0 && startsWithRowNumber(record)),
   );
   const widest = candidates.reduce((most, record) => Math.max(most, filledIn(record)), 0);
   const header =
@@ -107,7 +118,7 @@ function guessOf(sample: string, first: number, delimiter: string, { key, header
   return {
     delimiter,
     line: header.line,
-    rivalLine: records.slice(0, at).find((record) => filledIn(record) >= filledIn(header))?.line,
+    rivalLine: records.slice(0, at).find((record) => couldName(record, header))?.line,
     isSplit,
     rank: (named.length > 0 ? 4 : 0) + (isSplit ? 1 + Number(isRegular) : 0),
   };

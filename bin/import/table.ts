@@ -19,6 +19,7 @@ export interface TableOptions {
   readonly headerLine?: number;
   readonly allowShortRows?: boolean;
   readonly lastRow?: 'keep' | 'skip';
+  readonly totals?: 'keep' | 'skip';
   readonly text?: readonly string[];
   readonly number?: readonly string[];
 }

@@ -73,6 +73,44 @@ describe('CSV', () => {
     expect(refusalOf(text, { number: ['n'] })).toMatch(/Line 3.*decimal or a thousands separator/);
   });
 
+  test.each(['\t', '|', ','])('1.234 is not read as a fraction beside a decimal comma, with the delimiter %j', (at) => {
+    const text = 'id;n;price;rate\n1;1.234;"9,50";1.234\n2;567;"12,00";0.5\n'.replaceAll(';', at);
+    expect(read(text)[1]).toEqual({ id: '1', n: '1.234', price: '9,50', rate: 1.234 });
+    expect(tableOf(text).warnings[0]).toMatch(/"n" is text, because line 2 has "1.234"/);
+  });
+
+  test('with tabs and no other evidence, 1.234 is a fraction and is reported', () => {
+    const text = 'id\tn\na\t567\nb\t1.234\n';
+    expect(read(text)['b']).toEqual({ id: 'b', n: 1.234 });
+    expect(tableOf(text).warnings).toEqual([expect.stringMatching(/"n" is read with a decimal point.*line 3/)]);
+    expect(tableOf(text, { number: ['n'] }).warnings).toEqual([]);
+    expect(tableOf(text.replaceAll('\t', ',')).warnings).toEqual([]);
+  });
+
+  test('--totals skip leaves out subtotals and the grand total, and says how many', () => {
+    const text = [
+      'id;count;price',
+      'a;1;1.000,50 €',
+      'b;2;2,00 €',
+      'Nord Ergebnis;3;1.002,50 €',
+      'c;4;1,00 €',
+      'Süd Ergebnis;;1,00 €',
+      'Gesamtergebnis;7;1.003,50 €',
+    ].join('\n');
+    expect(Object.keys(read(text, { totals: 'skip' }))).toEqual(['a', 'b', 'c']);
+    expect(tableOf(text, { totals: 'skip' }).warnings).toContain('Rows of totals left out: 3.');
+  });
+
+  test.each([
+    'id,title\n1,Alien\n2,Heat\n3,Total\n',
+    'key,en\nid,ID\ntotal,Total\nen,English\n',
+    'id,year\nAlien,1979\nHeat,1995\nTotal Recall,1990\n',
+    'Sales\n2023,2024,id\n1,2,a\n3,4,b\n5,6,c\n',
+    ',Staff,\n,id,name\n,1,Ann\n,2,Bob\n,3,Cem\n',
+  ])('rows that only resemble totals or a header are data: %j', (text) => {
+    expect(tableOf(text).rowCount).toBe(3);
+  });
+
   test('the columns key and value give plain values', () => {
     expect(read('key,value\na,1\n')).toEqual({ a: { '': 1 } });
   });
@@ -86,7 +124,19 @@ describe('CSV', () => {
     ['id,a;id\n1,2;3\n', /Line 1: both "," and ";".*--delimiter/, { delimiter: ';' }],
     ['Staff,March\nid,a\n1,x\n', /Both line 1 and line 2.*--header-line 2/, { headerLine: 2 }],
     [Buffer.from('id\n\u00c8\u00e2\u00e0\u00ed\n', 'latin1'), /Line 2 .*--encoding/, { encoding: 'windows-1251' }],
-    ['id,a,b\n1,x,2\nTotal,,2\n', /Line 3 could be a row of totals.*--last-row/, { lastRow: 'skip' }],
+    ['id,a,b\n1,x,2\nTotal,,2\n', /Line 3 could be a row of totals.*--totals/, { lastRow: 'skip' }],
+    ['id,a\n1,10\n2,20\nTotal,30\n', /Line 4 could be a row of totals/, { lastRow: 'keep' }],
+    ['id,a,b\n1,x,2\nSubtotal:,,2\n2,y,3\n', /Line 3 could be a row of totals/, { totals: 'keep' }],
+    ['id,a,b\n1,x,2\n2,y,3\n3,TOTAL,5\n', /Line 4 could be a row of totals/, { totals: 'skip' }],
+    [',name,country\n0,Budi,ID\n1,Ann,US\n', /Line 2 has a value in column 1, which has no name on line 1/],
+    [',country\n0,ID\n1,US\n', /Both line 1 and line 2 could be the header/],
+    ['name,country\n1,Budi,ID\n2,Ann,US\n', /Line 2 has 3 cells, but the header on line 1 has 2/],
+    [',name,country\nx,Budi,ID\ny,Ann,US\n', /Both line 1 and line 2 could be the header/, { headerLine: 2 }],
+    ['"id","a"\n1,x\n\ufeff"id","a"\n2,y\n', /Line 3 repeats the header/],
+    ['id,a,b\n1,x,y\nA,ID,c\n', /Line 3 repeats the header/],
+    ['id\n1\nid\n', /Line 3 repeats the header/],
+    ['~key,a\nk,1\n\ufeff~key,a\n', /Line 3 repeats the header/],
+    ['~key\tn\nk\t9,5\n', /Line 2.*decimal point/],
     ['id,a, a\n1,2,3\n', /Line 1: two columns are called "a"/],
     ['id,a,b\n1,x,y\n2,Lee, Ann,\n', /Line 3 has 4 cells/],
     ['id,,b\n1,x,y\n', /Line 2 has a value in column 2/],
