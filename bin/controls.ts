@@ -12,12 +12,16 @@ const ALL_STEERING = new RegExp(STEERING, 'g');
  */
 const LEFT_IN_JSON = /[\u007f-\u009f\u2028-\u202e\u2066-\u2069]/g;
 
-const escaped = (char: string): string => `\\u${char.charCodeAt(0).toString(16).padStart(4, '0')}`;
+/** The JSON escape of one UTF-16 code unit. */
+export const escaped = (char: string): string => `\\u${char.charCodeAt(0).toString(16).padStart(4, '0')}`;
 
 export const isSteering = (text: string): boolean => STEERING.test(text);
 
 /** Escapes control characters in text for a terminal or a log. */
 export const harmless = (text: string): string => text.replace(ALL_STEERING, escaped);
+
+/** Like `harmless`, but also escapes line breaks, so that a name in a message cannot start a line of its own. */
+export const harmlessLine = (text: string): string => harmless(text).replace(/[\n\u2028\u2029]/g, escaped);
 
 /** Escapes the remaining control characters in JSON text. */
 export const harmlessJson = (json: string): string => json.replace(LEFT_IN_JSON, escaped);

@@ -1,5 +1,6 @@
 /** Compact, human-readable formats for numbers, durations and node names. */
 import type { Member } from '../src/client/index.ts';
+import { harmlessLine } from './controls.ts';
 import { oneLine } from './output.ts';
 
 const UNITS = ['B', 'kB', 'MB', 'GB', 'TB', 'PB'];
@@ -60,9 +61,16 @@ export const trafficText = (sent: number, received: number): string => `↑${byt
 /** Ends text from another source with a full stop, so that a sentence can follow it. */
 export const sentence = (text: string): string => (/[.?!]$/.test(text) ? text : `${text}.`);
 
-/** Quotes a word for a POSIX shell if necessary. */
-export const shellWord = (text: string): string =>
-  /^[\w@%+=:,./-]+$/.test(text) ? text : `'${text.replaceAll("'", `'\\''`)}'`;
+/** Quotes a word for a POSIX shell if necessary. Control characters become escapes in `$'…'`, so a command stays on one line. */
+export function shellWord(text: string): string {
+  if (/^[\w@%+:,./-][\w@%+=:,./-]*$/.test(text)) return text;
+  const isPlain = (part: string): boolean => harmlessLine(part) === part;
+  if (isPlain(text)) return `'${text.replaceAll("'", `'\\''`)}'`;
+  const octal = (char: string): string =>
+    Array.from(Buffer.from(char), (byte) => `\\${byte.toString(8).padStart(3, '0')}`).join('');
+  // A quote is escaped too, so that a shell without this syntax still reads one word.
+  return `$'${Array.from(text, (char) => (isPlain(char) && !/['\\]/.test(char) ? char : octal(char))).join('')}'`;
+}
 
 /** Shows the membership status `up` as `joined`. A crashed member keeps that status, and "up" next to "down" would confuse. */
 export const membershipText = (status: string): string => (status === 'up' ? 'joined' : status);

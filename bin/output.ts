@@ -6,7 +6,7 @@
  * read` work.
  */
 import { inspect } from 'node:util';
-import { harmless, isSteering, jsonText } from './controls.ts';
+import { harmlessLine, isSteering, jsonText } from './controls.ts';
 
 /** JSON as the HTTP API uses it. docs/reference/HTTP.md describes its tags. */
 export type Json = null | boolean | number | string | readonly Json[] | { readonly [key: string]: Json };
@@ -32,8 +32,9 @@ export function print(text: string): Promise<void> | undefined {
 
 export const printJson = (value: unknown): Promise<void> | undefined => print(jsonText(value));
 
-export function note(text: string): void {
-  process.stderr.write(`${paint(harmless(text), 'dim', process.stderr)}\n`);
+/** Prints each argument as one line on stderr. */
+export function note(...lines: readonly string[]): void {
+  process.stderr.write(`${paint(lines.map(harmlessLine).join('\n'), 'dim', process.stderr)}\n`);
 }
 
 /** Returns the text, as a JSON string if stdout is a terminal and the text has control characters. */

@@ -1,6 +1,6 @@
 /** Prints the error of a command, for the command line and for the shell. */
 import { CommanderError } from 'commander';
-import { harmless } from './controls.ts';
+import { harmlessLine } from './controls.ts';
 import { EXIT, failureOf, jsonError } from './failure.ts';
 import { insides, note, paint } from './output.ts';
 
@@ -12,7 +12,7 @@ export function report(error: unknown, isJson: boolean, isDebug = false): number
     process.stderr.write(jsonError(code, message, hint));
   } else {
     process.stderr.write(
-      `${paint('error:', 'red', process.stderr)} ${harmless(message)} ${paint(`[${code}]`, 'dim', process.stderr)}\n`,
+      `${paint('error:', 'red', process.stderr)} ${harmlessLine(message)} ${paint(`[${code}]`, 'dim', process.stderr)}\n`,
     );
     if (hint !== undefined) note(hint);
   }

@@ -71,7 +71,10 @@ export async function recover({ json, yes, above, ...options }: RecoverOptions):
   );
   const listed = (ids: readonly string[]): string => ids.map((node) => oneLine(names.get(node) ?? node)).join(', ');
   if (!json || !yes) {
-    note(`Taking part: ${listed(present.map(({ node }) => node))}. Absent: ${listed(absent) || 'none'}.\n${LOSSES}`);
+    note(
+      `Taking part: ${listed(present.map(({ node }) => node))}. Absent: ${listed(absent) || 'none'}.`,
+      ...LOSSES.split('\n'),
+    );
     const { state } = await client.agreement.status();
     if (state === 'conflict') note("Agreement was founded twice. This member's table is kept, and the other is lost.");
     if (state === 'available')

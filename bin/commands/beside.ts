@@ -74,7 +74,8 @@ export function besides(key: string, type: string, options: PlaceOptions, value?
         const meant = await meantBy({ key, way, place, type: expected, other, value }, options).catch(() => undefined);
         const advice = meant ?? adviceOn(other, place);
         note(
-          `${place} also holds a ${other}, which is unchanged. This command changed its ${expected}.\n${advice}${deletionOf(other, place)}`,
+          `${place} also holds a ${other}, which is unchanged. This command changed its ${expected}.`,
+          `${advice}${deletionOf(other, place)}`,
         );
       }
     }

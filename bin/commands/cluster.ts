@@ -157,8 +157,8 @@ export async function removeMember(given: string, { json, force, yes, ...options
   if (alone > 0 && !isSelf) {
     if (!json)
       note(
-        `No other reachable member holds ${counted(alone, 'slot')} of ${oneLine(name)}. Unless another holder returns, removing it loses all spaces in them.\n` +
-          'To keep them, start it and run "hearsay leave" there.',
+        `No other reachable member holds ${counted(alone, 'slot')} of ${oneLine(name)}. Unless another holder returns, removing it loses all spaces in them.`,
+        'To keep them, start it and run "hearsay leave" there.',
       );
     if (!yes) await confirm('Removing the last reachable holder of slots', 'remove');
   }

@@ -85,7 +85,12 @@ export async function importValues(file: string, options: ImportOptions): Promis
 }
 
 /** Checks the syntax of an export and shows its first items. Only a node checks the items themselves. */
-async function previewExport(file: string, chunks: AsyncIterable<Buffer>, options: ImportOptions, warnings?: readonly string[]): Promise<void> {
+async function previewExport(
+  file: string,
+  chunks: AsyncIterable<Buffer>,
+  options: ImportOptions,
+  warnings?: readonly string[],
+): Promise<void> {
   const { json, skip = 0, prefix = '' } = options;
   const first: object[] = [];
   let [at, itemCount, openCount] = [0, 0, 0];
@@ -110,7 +115,12 @@ function prefixed(json: object, prefix: string): object {
   return prefix === '' || typeof key !== 'string' ? json : { ...json, key: prefix + key };
 }
 
-async function importExport(file: string, chunks: AsyncIterable<Buffer>, options: ImportOptions, warnings?: readonly string[]): Promise<void> {
+async function importExport(
+  file: string,
+  chunks: AsyncIterable<Buffer>,
+  options: ImportOptions,
+  warnings?: readonly string[],
+): Promise<void> {
   const { json, skip = 0, prefix = '' } = options;
   await using source = await sourceOf(options);
   const total = file === '-' ? null : await sizeOf(file);

@@ -9,7 +9,7 @@ import type { Client, VerifyFinding, VerifyProgress, VerifyReport } from '../../
 import { tableText } from '../agreement-text.ts';
 import { asciiJson, harmlessJson, jsonText } from '../controls.ts';
 import { EXIT, Failure, usageFailure } from '../failure.ts';
-import { bytesText, sentence } from '../format.ts';
+import { bytesText, sentence, shellWord } from '../format.ts';
 import { Sheet, type SheetItem } from '../import/sheet.ts';
 import { isTerminal, note, oneLine, print, printJson, valueCell } from '../output.ts';
 import { isRecoded, ownCommand } from '../platform.ts';
@@ -226,12 +226,14 @@ export async function restoreFiles(
   await print(`${dir}: ${who}, as of ${new Date(createdMs).toISOString()}, ${count(dots)} events`);
   const { start } = ownCommand();
   note(
-    `Start it with: ${start} --dir ${dir} --join URL\nAdd --key-file FILE if the cluster has a key. The node catches up with another member before it sends anything. If all other members are permanently gone, add --alone.`,
+    `Start it with: ${start} --dir ${shellWord(dir)} --join URL`,
+    'Add --key-file FILE if the cluster has a key. The node catches up with another member before it sends anything. If all other members are permanently gone, add --alone.',
   );
   if (restored.spaces !== undefined) tellOfSpaces(restored.spaces);
   if (restored.hasAgreementView !== true) return;
   note(
-    'It has a view of agreed keys, leases and queues, but no vote. To make it a voter: hearsay agreement voters\nIf most voters are permanently gone: hearsay agreement recover',
+    'It has a view of agreed keys, leases and queues, but no vote. To make it a voter: hearsay agreement voters',
+    'If most voters are permanently gone: hearsay agreement recover',
   );
 }
 
@@ -335,8 +337,8 @@ function tellOfMissing(tail: string): void {
   const { damaged, keys } = last.missing;
   const more = keys.length < damaged ? ', …' : '';
   note(
-    `${count(damaged)} left out because ${damaged === 1 ? 'it is' : 'they are'} corrupt on disk: ${keys.map(jsonText).join(', ')}${more}\n` +
-      'Run "hearsay verify" for details.',
+    `${count(damaged)} left out because ${damaged === 1 ? 'it is' : 'they are'} corrupt on disk: ${keys.map(jsonText).join(', ')}${more}`,
+    'Run "hearsay verify" for details.',
   );
   process.exitCode = EXIT.failed;
 }

@@ -88,8 +88,8 @@ export async function remove(name: string, { json, yes, timeout, ...options }: D
   if (!yes) {
     // This also fails before the question if spaces are off, or the space is already deleted.
     const { items } = (await client.space(name).request<{ items: unknown[] }>('GET', '/v1/keys', FIRST_KEY)).json;
-    const empty = items.length === 0 ? '\nThe space has no keys. Check its name.' : '';
-    if (!json) note(`This deletes the space ${jsonText(name)} on all members and leaves. ${FINAL}${empty}`);
+    const empty = items.length === 0 ? ['The space has no keys. Check its name.'] : [];
+    if (!json) note(`This deletes the space ${jsonText(name)} on all members and leaves. ${FINAL}`, ...empty);
     await confirm('Deleting a space', 'delete');
   }
   const answer = await client.spaces.delete(name, { timeoutMs: timeout });

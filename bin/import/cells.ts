@@ -5,13 +5,14 @@
  *     greeting,'=hello,,,,
  *     people/7,,'7,Ann,-3,"[""red""]"
  *
- * Text is written as it is. Other values are written as tagged JSON, and so is text with control characters. An
+ * Text is written as it is. Other values are written as tagged JSON, and so is text with control characters or
+ * with a formula after a separator. An
  * apostrophe precedes text that a spreadsheet would read as a formula or a number, or that import would read as JSON.
  * The header `~key` marks a file that follows these rules.
  */
 import { fromJson, type Json, parseJson } from '../../src/client/index.ts';
 import type { ExportedItem, Value } from '../../src/index.ts';
-import { isSteering, jsonText } from '../controls.ts';
+import { escaped, isSteering, jsonText } from '../controls.ts';
 
 export const KEY_HEADER = '~key';
 const VALUE_HEADER = '~value';
@@ -26,8 +27,15 @@ const NEEDS_MARK = /^(?:$|[\s=+\-@＝＋－＠'"[{]|[\d.][\d.,]*(?:e[+-]?\d+)?\s
 const NUMBER = /^-?(?:0|[1-9]\d*)(?:\.\d+)?(?:e[+-]?\d+)?$/i;
 const TYPE_SUFFIX = / \((register|counter|flag|flag-disable-wins|set|set-remove-wins)\)$/;
 
+/**
+ * A separator before the start of a formula. A spreadsheet that splits this file at another separator than the comma ignores the
+ * quotes around a cell, because they are then in the middle of its cell.
+ */
+const BEFORE_FORMULA = /[;|\t\n](?=(?:[^\S\t\n]|")*[=+\-@＝＋－＠])/g;
+
 export function cellOf(json: Json): string {
-  if (typeof json !== 'string' || isSteering(json)) return jsonText(json);
+  if (typeof json !== 'string' || isSteering(json) || json.search(BEFORE_FORMULA) >= 0)
+    return jsonText(json).replace(BEFORE_FORMULA, escaped);
   return NEEDS_MARK.test(json) ? `'${json}` : json;
 }
 

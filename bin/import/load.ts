@@ -32,7 +32,8 @@ export interface CheckedTable extends Table {
 export function readTable(file: string, bytes: Buffer, options: TableOptions): CheckedTable {
   const { text, encoding, warning } = decodeFile(bytes, options.encoding);
   const { delimiter, headerLine, allowShortRows, lastRow, totals, text: texts, number } = options;
-  const hasCsvOption = (delimiter ?? headerLine ?? allowShortRows ?? lastRow ?? totals ?? texts ?? number) !== undefined;
+  const hasCsvOption =
+    (delimiter ?? headerLine ?? allowShortRows ?? lastRow ?? totals ?? texts ?? number) !== undefined;
   const format = options.format ?? formatOf(file, text);
   if (format !== 'csv' && hasCsvOption)
     throw usageFailure(

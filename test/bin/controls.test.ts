@@ -1,9 +1,12 @@
 /** Text of users stays text, wherever it is shown: on a terminal, in a log, in the metrics. */
+import { execFileSync } from 'node:child_process';
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { asciiJson, harmless, harmlessJson, jsonText } from '../../bin/controls.ts';
+import { shellWord } from '../../bin/format.ts';
 import { run } from '../support/cli-process.ts';
 import { afterEachTidy, openStore } from '../support/stores.ts';
+import { hasTool } from '../support/tools.ts';
 
 afterEachTidy();
 
@@ -31,6 +34,45 @@ test('JSON is the same value without them', () => {
       expect(JSON.parse(ascii)).toEqual({ [text]: text });
     }),
   );
+});
+
+test.skipIf(!hasTool('bash'))('a word in a suggested command stays on one line, and a shell reads it back', () => {
+  const words = [...fc.sample(texts, 200), EVIL, "$(exit 1)`exit 1`'\n"];
+  const command = `printf '%s\\0' ${words.map(shellWord).join(' ')}`;
+  expect(command).not.toMatch(/[\n\u2028]/);
+  expect(command).not.toMatch(STEERING);
+  expect(execFileSync('bash', ['-c', command], { encoding: 'utf8' }).split('\0').slice(0, -1)).toEqual(words);
+});
+
+test('a line break in a name starts no line in listings, errors or hints', async () => {
+  const name = 'a$(b)\nFORGED';
+  const store = await openStore({ storage: 'memory', listen: { port: 0 }, name });
+  await openStore({ storage: 'memory', role: 'leaf', name, join: [`${store.address}`] }).then((leaf) => leaf.synced());
+  const env = { HEARSAY_URL: `http://127.0.0.1:${store.port}` };
+  await store.map(name).set(name, 1);
+  await store.register('z').set(1);
+  const commands = [
+    ['ls', '--limit', '1'],
+    ['incr', name],
+    ['list', 'push', name, '1'],
+    ['get', `${name}*`],
+    ['explain', name],
+    ['find', 'large'],
+    ['pending'],
+    ['clock'],
+    ['members'],
+    ['status'],
+    ['members', 'remove', `no ${name}`],
+  ];
+  for (const args of commands) {
+    const { code, out, err } = await run(args, { env });
+    expect([args, code, `${out}\n${err}`]).toEqual([
+      args,
+      expect.toBeOneOf([0, 1]),
+      expect.not.stringMatching(/^FORGED/m),
+    ]);
+    if (args[0] === 'ls') expect(err).toContain("--after $'a$(b)\\012FORGED'");
+  }
 });
 
 test('values, names and errors that are printed have none', async () => {

@@ -239,11 +239,24 @@ describe('CSV export', () => {
         const again = [...tableOf(file).rows()].flatMap((row) => itemsOf(row, ''));
         expect(again).toHaveLength(items.length);
         expect(again).toEqual(expect.arrayContaining(items));
+        const splitElsewhere = file.split(/[;|\t]|(?<!\r)\n/).slice(1);
+        for (const cell of splitElsewhere) expect(cell).not.toMatch(/^[\s"]*[=+\-@]/);
         for (const cell of parse(file, { bom: true }).flat())
           if (/^\s*[=+\-@]|^\s/.test(cell)) expect(cell).toMatch(/^-\d[\d.e+-]*$/);
       }),
       { seed: 1, numRuns: 300 },
     );
+  });
+
+  test.each([';', '\t', '|', '\n'])('a formula after %j is escaped, also in a key, a header and a set', (separator) => {
+    const name = `a${separator} =1+1`;
+    const items: SheetItem[] = [
+      { key: name, fields: [name], type: 'register', value: name },
+      { key: name, type: 'set', element: name },
+    ];
+    const file = exported(items);
+    expect(file).not.toContain(`${separator} =`);
+    expect([...tableOf(file).rows()].flatMap((row) => itemsOf(row, ''))).toEqual(items);
   });
 
   test('has a byte order mark, marks text, and leaves negative numbers alone', () => {

@@ -72,6 +72,16 @@ describe.skipIf(!hasChromium)('the Devices page', { timeout: 60_000 }, () => {
     await leaves.getByText('No connected leaves').waitFor();
   });
 
+  test('a name cannot override the direction of text, in a table or in a dialog', async () => {
+    const node = await openMember({ key: generateKey() });
+    const { token } = await new Client(urlOf(node)).issueToken({ user: 'eve\u202enimda', write: ['a\u2067/'] });
+    await openLeaf(node, 'phone\u202e', token);
+    const page = await browser.open(node, { hash: '#/devices' });
+    await click(page, 'Revoke eve\\u202enimda');
+    await page.getByRole('dialog').getByText('eve\\u202enimda').first().waitFor();
+    expect(await page.content()).not.toMatch(/[\u202a-\u202e\u2066-\u2069]/);
+  });
+
   test('leaves are paged and filtered', async () => {
     const node = await openMember();
     const token = await node.createToken({ name: 'fleet', mode: 'read' });

@@ -284,7 +284,7 @@ describe('commands against a node', () => {
     expect(await hearsay('ls', 'l:', '--keys', '-n', '2')).toMatchObject({
       code: 0,
       out: 'l:a\nl:b\n',
-      err: expect.stringContaining('--after "l:b"'),
+      err: expect.stringContaining('--after l:b,'),
     });
     expect(await output('ls', 'l:', '--keys', '--all')).toBe('l:a\nl:b\nl:c\n');
     expect(await hearsay('ls', 'none:')).toMatchObject({ code: 0, out: '', err: 'No keys.\n' });
@@ -296,7 +296,7 @@ describe('commands against a node', () => {
     expect(await hearsay('get', 'p:set', '--type', 'set', '-n', '2')).toMatchObject({
       code: 0,
       out: '1\n2\n',
-      err: expect.stringContaining('--after "2"'),
+      err: expect.stringContaining('--after 2,'),
     });
     expect(await output('get', 'p:set', '--type', 'set', '--after', '2', '--json')).toBe('3\n"two"\n');
     expect(await output('get', 'p:set', '--type', 'set', '--after', 'two', '--reverse', '-n', '3')).toBe('3\n2\n1\n');

@@ -49,11 +49,14 @@ test(
   async () => {
     const { store, hearsay } = await node();
     const lines = '{"key":"dark","type":"flag","enabled":false}\n';
-    expect(await hearsay(['import', '-'], lines)).toMatchObject({ code: 1, err: expect.stringMatching(/^Read as an export.*--format jsonl/) });
+    expect(await hearsay(['import', '-'], lines)).toMatchObject({
+      code: 1,
+      err: expect.stringMatching(/^Read as an export.*--format jsonl/),
+    });
     const preview = await hearsay(['import', '-', '--dry-run', '--json'], lines);
     expect(JSON.parse(preview.out).warnings).toEqual([expect.stringContaining('--format jsonl')]);
     expect((await hearsay(['import', '-', '--format', 'jsonl'], lines)).code).toBe(0);
-    expect(store.map('dark').register('enabled').get()).toBe(false);
+    expect(store.map('dark').get('enabled')).toBe(false);
     expect((await hearsay(['import', '-'], '{"export":1,"id":"a"}\n{"export":2,"id":"b"}\n')).err).toMatch(/^2 rows/);
   },
   LONG_MS,
