@@ -342,11 +342,11 @@ describe('forwarding', () => {
     expect(tried).toEqual(['former', 'holder']);
   });
 
-  test('after a lost answer, a read or a write with an idempotency key is repeated, but no other write', async () => {
+  test('after a lost answer, a read is repeated, but no write, even with an idempotency key', async () => {
     const { api, add, tried } = await forwarderTo(['lost', 'holder']);
     expect(await add()).toMatchObject(coded('OutcomeUnknown', 520));
-    expect(tried).toEqual(['lost']);
-    expect(await add({ 'idempotency-key': 'k' })).toMatchObject({ value: 2 });
+    expect(await add({ 'idempotency-key': 'k' })).toMatchObject(coded('OutcomeUnknown', 520));
+    expect(tried).toEqual(['lost', 'lost']);
     const reply = await api.ask({ url: '/v1/spaces/s/keys/n?type=counter' });
     expect(await responseOf(reply).json()).toMatchObject({ value: 2 });
   });

@@ -2,11 +2,11 @@
  * Forwards a request to a serving holder of its space (forwarded.ts answers it), and relays the response.
  *
  * Invariants: a request makes one hop, because a member never forwards a forwarded request. A write that may have run is
- * sent to another holder only if it has an idempotency key.
+ * never sent to another holder. An idempotency key would not make that safe: the first holder may have stored the write
+ * and its key, and failed before it replicated them.
  */
 import { HearsayError } from '../../../crdts/error.ts';
 import type { ApiSpaces } from '../api-spaces.ts';
-import { OPERATION_HEADER } from '../demands.ts';
 import type { RawBody } from '../request.ts';
 import { type Answer, type Call, isWrite, type Route, type ServerEvent } from '../route.ts';
 import { type Message, Tunnel } from './tunnel.ts';
@@ -63,9 +63,7 @@ export async function forward(forwarding: Forwarding, nodes: readonly string[]):
 
 async function tryEach(forwarding: Forwarding, nodes: readonly string[], body?: RawBody): Promise<Answer | undefined> {
   const { spaces, space, route, call } = forwarding;
-  const isRepeatable = route.headers?.[OPERATION_HEADER] !== undefined && call.headers[OPERATION_HEADER] !== undefined;
   const signal = call.signal();
-  let mayHaveRun = false;
   for (const [index, node] of nodes.entries()) {
     signal.throwIfAborted();
     const channel = spaces.tunnel(node, 'http', new Uint8Array());
@@ -78,14 +76,19 @@ async function tryEach(forwarding: Forwarding, nodes: readonly string[], body?: 
     const timer = setInterval(giveUp, SUSPICION_CHECK_MS);
     const answer = await exchange.start(body).finally(() => clearInterval(timer));
     if (answer !== undefined) return answer;
-    mayHaveRun ||= isWrite(route) && exchange.mayHaveRun;
-    if (mayHaveRun && !isRepeatable) break;
+    signal.throwIfAborted();
+    if (isWrite(route) && exchange.mayHaveRun) throw outcomeUnknown(space);
   }
   signal.throwIfAborted();
-  if (!mayHaveRun) return undefined;
-  const text = `The connection to a holder of the space ${JSON.stringify(space)} ended before it answered. The write may have been applied.`;
-  throw new HearsayError('OutcomeUnknown', `${text} Read the key, or retry with the same idempotency key.`, { space });
+  return undefined;
 }
+
+const outcomeUnknown = (space: string): HearsayError =>
+  new HearsayError(
+    'OutcomeUnknown',
+    `The connection to a holder of the space ${JSON.stringify(space)} ended before it answered. The write may have been applied, and may appear only when that holder is back.`,
+    { space },
+  );
 
 /** Whether one of the `untried` holders is now preferred to `node`, which means that `node` is suspected. */
 function isOvertaken({ spaces, space }: Forwarding, node: string, untried: readonly string[]): boolean {
