@@ -109,7 +109,7 @@ export async function pump(
 }
 
 /**
- * Sends bytes as fast as the client reads them. If the source fails midway, the connection is closed to show that the
+ * Sends bytes as fast as the client reads them. If the source fails midway, the connection is aborted to show that the
  * response is incomplete.
  */
 export async function streamBytes(
@@ -127,14 +127,28 @@ export async function streamBytes(
     response.writeHead(200, headers);
     while (done !== true) {
       if (!response.write(value) && !(await isDrained(response, gone.signal))) return;
-      if (gone.signal.aborted) return void response.destroy();
+      if (gone.signal.aborted) return abort(response);
       ({ done, value } = await source.next());
     }
     await ended(response);
+  } catch (error) {
+    if (response.headersSent) abort(response);
+    throw error;
   } finally {
     gone.abort();
     await source.return?.();
   }
+}
+
+/**
+ * Ends a response so that it cannot look complete. In HTTP/1.0, which nginx speaks to a node by default, closing the
+ * connection is the normal end of a stream. Only a TCP reset is an error there.
+ */
+function abort(response: ServerResponse): void {
+  const { socket, chunkedEncoding } = response;
+  // Node cannot reset a TLS connection.
+  if (!chunkedEncoding && socket?.destroyed === false && !('encrypted' in socket)) socket.resetAndDestroy();
+  response.destroy();
 }
 
 interface Asked {
@@ -164,7 +178,7 @@ function isDrained(response: ServerResponse, gone: AbortSignal, frame?: Buffer):
       release?.();
       response.off('drain', drain);
       gone.removeEventListener('abort', leave);
-      if (!drained) response.destroy();
+      if (!drained) abort(response);
       resolve(drained);
     };
     const drain = (): void => end(true);
@@ -181,7 +195,7 @@ function isDrained(response: ServerResponse, gone: AbortSignal, frame?: Buffer):
 export function ended(response: ServerResponse, lastBytes?: Uint8Array): Promise<void> {
   return new Promise((resolve) => {
     if (response.destroyed) return resolve();
-    const stalled = setTimeout(() => response.destroy(), STALL_MS);
+    const stalled = setTimeout(() => abort(response), STALL_MS);
     response.once('close', () => {
       clearTimeout(stalled);
       resolve();

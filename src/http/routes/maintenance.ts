@@ -197,7 +197,12 @@ function downloadBackup({ store, query, signal, context }: Call): Answer {
   );
   const time = new Date().toISOString().replace(/[-:]|\.\d+/g, '');
   const name = `hearsay-${store.status().node.slice(0, 8)}-${time}.backup`;
-  return { bytes, headers: { 'content-disposition': `attachment; filename="${name}"` } };
+  // A browser cannot check the end marker, so it needs chunks to notice a node that crashes. Node would omit them for
+  // HTTP/1.0. On this route that version means a proxy, and nginx decodes chunks whichever version it has asked for.
+  return {
+    bytes,
+    headers: { 'content-disposition': `attachment; filename="${name}"`, 'transfer-encoding': 'chunked' },
+  };
 }
 
 async function* verified(
