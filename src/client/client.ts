@@ -5,6 +5,8 @@
  *     await client.register('greeting').set('hello', { w: 'quorum' });
  *     for await (const item of client.watch('user:')) …
  *
+ * With a list of URLs, the client moves to the next node when one is down (failover.ts).
+ *
  * A client holds no connection, so it is cheap to create and needs no closing. Values are exactly those of the
  * library, including bigints, dates and bytes. Errors are `ClientError`, with the codes in docs/reference/ERRORS.md. An
  * aborted call throws the reason of its signal.
@@ -27,7 +29,8 @@ import type {
 } from './shapes.ts';
 import { lazyHandle, loaded } from './coordinating.ts';
 import type { CallOptions } from './requests.ts';
-import { ClientError, encoded, Sender, type SenderOptions, type SendOptions, textOf } from './http.ts';
+import { ClientError, idSegment, type SenderOptions, type SendOptions, textOf } from './http.ts';
+import { Sender } from './sender.ts';
 import { ShardedKeys } from './sharded.ts';
 import { RemoteSpace, type ReportPage } from './space.ts';
 import { RemoteSpaces } from './spaces.ts';
@@ -90,14 +93,15 @@ export class Client extends RemoteSpace {
   readonly #sender: Sender;
   readonly #socketClass: SocketClass | undefined;
 
-  /** Makes no request. Throws `InvalidUrl`, `InvalidToken`. */
-  constructor(url: string | URL, { WebSocket, ...options }: ClientOptions = {}) {
-    const sender = new Sender(url, options);
+  /** Takes the URL of a node, or a list of nodes of one cluster. Makes no request. Throws `InvalidUrl`, `InvalidToken`. */
+  constructor(url: string | URL | readonly (string | URL)[], { WebSocket, ...options }: ClientOptions = {}) {
+    const sender = Sender.to([url].flat(), options);
     super(sender, WebSocket);
     this.#sender = sender;
     this.#socketClass = WebSocket;
   }
 
+  /** The URL of the node in use. */
   get url(): URL {
     return new URL(this.#sender.base);
   }
@@ -106,16 +110,12 @@ export class Client extends RemoteSpace {
 
   /** Returns the data API of a named space. Makes no request: a space is created by its first write. */
   space(name: string): RemoteSpace {
-    return new RemoteSpace(this.#senderIn(name), this.#socketClass);
+    return new RemoteSpace(this.#sender.in(name), this.#socketClass);
   }
 
   /** Spreads keys over `count` spaces, 1–65,536. Another count is another key space. Throws `InvalidOption`. */
   sharded(name: string, count: number): ShardedKeys {
-    return new ShardedKeys(name, count, (space) => this.#senderIn(space));
-  }
-
-  #senderIn(space: string): Sender {
-    return new Sender(this.#sender.base, this.#sender.options, space);
+    return new ShardedKeys(name, count, (space) => this.#sender.in(space));
   }
 
   // ---------------------------------------------------------------- agreement (docs/guides/AGREEMENT.md)
@@ -224,10 +224,13 @@ export class Client extends RemoteSpace {
     node: string,
     { isForced, signal }: CallOptions & { readonly isForced?: boolean | undefined } = {},
   ): Promise<{ readonly node: string; readonly status: string }> {
-    return this.#ask('DELETE', `/v1/members/${encoded(node)}`, { query: { force: isForced }, signal });
+    return this.#ask('DELETE', `/v1/members/${idSegment(node)}`, { query: { force: isForced }, signal });
   }
 
-  /** Makes the node leave its cluster. Resolves once the other members have all its data. The node then stops. */
+  /**
+   * Makes the node leave its cluster. Resolves once the other members have all its data. The node then stops. Throws
+   * `InvalidOption` if the client has several URLs.
+   */
   leave({
     timeoutMs = LEAVE_TIMEOUT_MS,
     signal,
@@ -240,8 +243,12 @@ export class Client extends RemoteSpace {
 
   /** Returns a URL from which a browser can download a full backup without a token. It works once, within a minute. */
   async backupUrl({ signal }: CallOptions = {}): Promise<string> {
-    const { ticket } = await this.#ask<{ ticket: string }>('POST', '/v1/backup-tickets', { body: {}, signal });
-    return `${this.url.href.replace(/\/$/, '')}/v1/backup-download?ticket=${ticket}`;
+    const { url, json } = await this.#sender.ask<{ ticket: string }>('POST', '/v1/backup-tickets', {
+      body: {},
+      signal,
+    });
+    // Only the node that issued the ticket knows it.
+    return new URL(`backup-download?ticket=${json.ticket}`, url).href;
   }
 
   // ---------------------------------------------------------------- tokens
@@ -260,7 +267,7 @@ export class Client extends RemoteSpace {
   }
 
   revokeToken(id: string, { signal }: CallOptions = {}): Promise<{ readonly id: string; readonly isRevoked: boolean }> {
-    return this.#ask('DELETE', `/v1/tokens/${encoded(id)}`, { signal });
+    return this.#ask('DELETE', `/v1/tokens/${idSegment(id)}`, { signal });
   }
 
   /** Issues a token to a user. The node stores nothing, and `tokens` does not list it. */

@@ -3,7 +3,7 @@
  * makes none stays small. Invalid arguments therefore reject instead of throwing.
  */
 import type { Coordinating, QueueWorker } from '../coordination/coordination.ts';
-import type { Sender } from './http.ts';
+import type { Sender } from './sender.ts';
 
 /** The methods of all three kinds of handles. */
 const METHODS =

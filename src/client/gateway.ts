@@ -12,7 +12,8 @@ import { systemEnvironment } from '../coordination/system.ts';
 import { fromAnswer, type Json, toJson } from '../http/json.ts';
 import type { AgreedRow, AgreementRequest, Answer, RowKind, RowRange, ViewedRows } from '../protocol/agreement.ts';
 import { eventsOf, type ServerEvent } from './events.ts';
-import { ClientError, type Query, type Sender } from './http.ts';
+import { ClientError, isNotRun, type Query } from './http.ts';
+import type { Sender } from './sender.ts';
 
 /** How long a revision serves as `since`. An older one would leave fewer of the remembered outcomes for retries. */
 const RECENT_MS = 500;
@@ -24,7 +25,8 @@ const RETRY_MS_MAX = 5_000;
 
 /** The node is restarting, and may be back soon. */
 const CLOSING = ['Closing', 'StorageClosed'] as const;
-const NOT_CONNECTED: ReadonlySet<unknown> = new Set(['ECONNREFUSED', 'ENOTFOUND', 'EAI_AGAIN']);
+/** A proxy's error, or a bug in the node, says nothing about the try. */
+const IN_DOUBT = ['AnswerInvalid', 'Internal', 'Unreachable'] as const;
 
 type RowJson = Readonly<Record<string, Json>>;
 
@@ -70,15 +72,16 @@ class HttpGateway implements Gateway {
     const body = { ...request, operation: { ...operation, value } };
     try {
       const { json } = await this.#sender.ask<Answer>('POST', '/v1/agreement/tries', { body, signal });
+      // This member may be cut off from the voters, while the next one reaches them.
+      if (json.type === 'unavailable') this.#sender.moveOn();
       if (json.type !== 'outcome') return json;
       this.#learn(json.revision);
       return { ...json, row: json.row && rowOf(json.row as unknown as RowJson) };
     } catch (error) {
       if (!(error instanceof ClientError)) throw error;
       const { code, message, status } = error;
-      if (hasCode(error, CLOSING) || isNotConnected(error)) return { type: 'unavailable', reason: message };
-      // A proxy's error, or a bug in the node, says nothing about the try.
-      const isRefused = status !== null && code !== 'AnswerInvalid' && code !== 'Internal';
+      if (hasCode(error, CLOSING) || isNotRun(error)) return { type: 'unavailable', reason: message };
+      const isRefused = status !== null && !hasCode(error, IN_DOUBT);
       return isRefused ? { type: 'refused', code, message } : { type: 'lost' };
     }
   }
@@ -162,12 +165,6 @@ class HttpGateway implements Gateway {
 function rowOf({ value, isDamaged, ...row }: RowJson): AgreedRow {
   if (row['kind'] === 'lease') return row as unknown as AgreedRow;
   return { ...row, value: isDamaged ? new Uint8Array() : encodeValue(fromAnswer(value)) } as unknown as AgreedRow;
-}
-
-/** `fetch` wraps the system's error, and node:http does not. A browser gives no reason. */
-function isNotConnected({ code, cause }: ClientError): boolean {
-  const error = cause as { code?: unknown; cause?: { code?: unknown } } | undefined;
-  return code === 'Unreachable' && NOT_CONNECTED.has(error?.cause?.code ?? error?.code);
 }
 
 function pause(ms: number, signal: AbortSignal): Promise<void> {

@@ -1,5 +1,5 @@
 /**
- * The client's HTTP layer: URLs, the token, idle timeouts, response size limits and error mapping. It uses the global
+ * The client's HTTP layer for one node: URLs, the token, idle timeouts, response size limits and error mapping. It uses the global
  * `fetch` unless it is given a compatible function. The CLI has two such functions: one for a running node, and one for
  * a store that is open in the CLI's own process.
  *
@@ -8,6 +8,7 @@
  */
 import { HearsayError } from '../../crdts/error.ts';
 import type { Json } from '../http/json.ts';
+import { namesIntoQuery, PLACEHOLDER } from '../http/path-names.ts';
 import { reasonOf } from '../system/network-reason.ts';
 
 /** The part of `fetch` that the client uses. */
@@ -75,6 +76,11 @@ export interface SendOptions {
   readonly silenceMs?: number | undefined;
 }
 
+interface AttemptOptions extends SendOptions {
+  /** A second signal, with which failover.ts gives up on this node. */
+  readonly cancelled?: AbortSignal | undefined;
+}
+
 export interface SenderOptions {
   /** A token (`ht1_…`) from `hearsay token create`. Not needed for a node on this machine. */
   readonly token?: string | undefined;
@@ -95,10 +101,19 @@ export interface SenderOptions {
 
 /** A successful response whose body has not been read yet. */
 export interface Opened {
+  /** The URL that was requested. */
+  readonly url: string;
   readonly status: number;
   readonly headers: FetchResponse['headers'];
   /** Throws `Unreachable` if the body is truncated. Iterate it or call `return`. */
   readonly chunks: AsyncGenerator<Uint8Array, void>;
+}
+
+export interface Answered<Answer> {
+  /** The URL that was requested. */
+  readonly url: string;
+  readonly json: Answer;
+  readonly headers: FetchResponse['headers'];
 }
 
 export const PORT_DEFAULT = 7717;
@@ -126,16 +141,14 @@ export function nodeUrl(text: string): URL {
   return url;
 }
 
-export class Sender {
+export class Endpoint {
   readonly base: URL;
   readonly options: SenderOptions;
+  /** True for a node that predates names in the query, once it is known that paths reach it unchanged. */
+  #takesNamesInPath = false;
 
-  /** What replaces `/v1/` in paths. */
-  readonly #root: string;
-
-  /** With `space`, paths under `/v1/` address that space. Throws `InvalidUrl`, `InvalidToken`, `InvalidSpace`. */
-  constructor(url: string | URL, options: SenderOptions, space?: string) {
-    this.#root = space === undefined ? '/v1/' : `${spacePath(space)}/`;
+  /** Throws `InvalidUrl`, `InvalidToken`. */
+  constructor(url: string | URL, options: SenderOptions) {
     this.base = nodeUrl(String(url));
     if (options.token !== undefined && !/^[\u0021-\u007e]+$/.test(options.token)) {
       throw new ClientError('InvalidToken', 'A token must be ASCII and begin with ht1_.');
@@ -143,35 +156,58 @@ export class Sender {
     this.options = options;
   }
 
-  get token(): string | undefined {
-    return this.options.token;
-  }
-
-  get signal(): AbortSignal | undefined {
-    return this.options.signal;
-  }
-
   /** Returns the full URL for a path such as `/v1/status`. */
   urlOf(path: string, query: Query = {}): string {
-    return (
-      this.base.origin + this.base.pathname.replace(/\/$/, '') + path.replace(/^\/v1\//, this.#root) + queryText(query)
-    );
+    const target = path + queryText(query);
+    return this.#absolute(this.#takesNamesInPath ? target : (namesIntoQuery(target)?.url ?? target));
+  }
+
+  #absolute(target: string): string {
+    return this.base.origin + this.base.pathname.replace(/\/$/, '') + target;
   }
 
   /** Returns the response's JSON object, not decoded. Throws `ClientError`, or the reason of an aborted signal. */
-  async ask<Answer extends object>(method: string, path: string, options: SendOptions = {}) {
-    const { headers, chunks } = await this.open(method, path, options);
+  async ask<Answer extends object>(method: string, path: string, options: AttemptOptions): Promise<Answered<Answer>> {
+    const { url, headers, chunks } = await this.open(method, path, options);
     const text = await textOf(chunks, this.options.answerBytesMax ?? ANSWER_BYTES_MAX);
     const json = parseObject(text);
-    if (json === undefined) throw this.#noNode();
-    return { json: json as Answer, headers };
+    if (json !== undefined) return { url, json: json as Answer, headers };
+    // A node's headers show that the body was a JSON object when it left.
+    const isOfNode = headers.get('x-request-id') !== null && headers.get('content-type') === 'application/json';
+    throw isOfNode && /^(\{|$)/.test(text) ? truncated(url, 'the JSON is incomplete') : this.#foreignError(null);
   }
 
   /** Returns a response whose body is streamed. Throws like `ask`. */
-  async open(method: string, path: string, options: SendOptions = {}): Promise<Opened> {
-    const { query, body, headers = {}, signal, waitMs = 0 } = options;
+  async open(method: string, path: string, options: AttemptOptions): Promise<Opened> {
+    const target = path + queryText(options.query ?? {});
+    const moved = this.#takesNamesInPath ? undefined : namesIntoQuery(target);
+    if (moved === undefined) return this.#open(method, target, options);
+    try {
+      return await this.#open(method, moved.url, options);
+    } catch (error) {
+      if (!rejectsNamesInQuery(error)) throw error;
+      this.#takesNamesInPath = await this.#keepsEncodedSlashes(options);
+      if (this.#takesNamesInPath || !moved.needsEncodedSlashes) return this.#open(method, target, options);
+      const text = `A proxy at ${this.base.origin} would change the slashes in this name, and the node is too old to take the name in the query. Upgrade the node.`;
+      throw new ClientError('InvalidRequest', text, { cause: error });
+    }
+  }
+
+  /** The path matches no route as it is. Decoded, it matches a route that has no GET. */
+  async #keepsEncodedSlashes({ signal, cancelled }: AttemptOptions): Promise<boolean> {
+    try {
+      await textOf((await this.#open('GET', '/v1/members%2F-', { signal, cancelled })).chunks, PROBLEM_BYTES_MAX);
+      return false;
+    } catch (error) {
+      if (!(error instanceof ClientError) || error.code === 'Unreachable') throw error;
+      return error.code === 'RouteUnknown';
+    }
+  }
+
+  async #open(method: string, target: string, options: AttemptOptions): Promise<Opened> {
+    const { body, headers = {}, signal, cancelled, waitMs = 0 } = options;
     const { token, silenceMs = SILENCE_MS } = this.options;
-    const url = this.urlOf(path, query);
+    const url = this.#absolute(target);
     const request = {
       method,
       headers: {
@@ -182,7 +218,7 @@ export class Sender {
       ...(body !== undefined && { body: sendable(() => JSON.stringify(body)) }),
     };
     const patience = new Patience(
-      [signal, this.options.signal],
+      [signal, cancelled, this.options.signal],
       options.silenceMs ?? silenceMs + (waitMs > 0 ? waitMs : 0),
     );
     let response: FetchResponse;
@@ -204,7 +240,7 @@ export class Sender {
     patience.heard();
     const chunks = this.#chunksOf(response, patience);
     if (response.status >= 200 && response.status < 300) {
-      return { status: response.status, headers: response.headers, chunks };
+      return { url, status: response.status, headers: response.headers, chunks };
     }
     throw this.#refusal(response, parseObject(await textOf(chunks, PROBLEM_BYTES_MAX)));
   }
@@ -242,11 +278,7 @@ export class Sender {
     if (error instanceof HearsayError) return error;
     const failure = this.#failure(error, patience);
     if (!(failure instanceof ClientError) || patience.isLost) return failure;
-    const { origin } = this.base;
-    return new ClientError('Unreachable', `Truncated response from ${origin}${inBrackets(reasonOf(error))}.`, {
-      facts: { url: origin, hasBegun: true },
-      cause: error,
-    });
+    return truncated(this.base.href, reasonOf(error), error);
   }
 
   unreachable(why: string | undefined, cause?: unknown): ClientError {
@@ -260,7 +292,7 @@ export class Sender {
   /** Converts an error response to a `ClientError`. */
   #refusal({ status, headers }: FetchResponse, problem: Readonly<Record<string, Json>> | undefined): ClientError {
     const { code, detail, facts } = problem ?? {};
-    if (typeof code !== 'string' || typeof detail !== 'string') return this.#noNode(status);
+    if (typeof code !== 'string' || typeof detail !== 'string') return this.#foreignError(status);
     return new ClientError(code, detail, {
       status,
       headers,
@@ -268,10 +300,66 @@ export class Sender {
     });
   }
 
-  #noNode(status: number | null = null): ClientError {
-    const text = `The server at ${this.base.origin} is not a hearsay node.`;
-    return new ClientError('AnswerInvalid', text, { status, facts: { url: this.base.origin } });
+  /** Explains a response that no node has sent. It comes from a proxy, or from another kind of server. */
+  #foreignError(status: number | null): ClientError {
+    const { origin } = this.base;
+    const [code, advice] = PROXY_ERRORS[status ?? 0] ?? ['AnswerInvalid', 'Check the URL and any proxy.'];
+    const text =
+      status === null || status === 404
+        ? `The server at ${origin} is not a hearsay node.`
+        : `A proxy or another server at ${origin} responded with status ${status}. ${advice}`;
+    return new ClientError(code, text, { status, facts: { url: origin } });
   }
+}
+
+const NO_NODE = ['Unreachable', 'It got no response from the node.'] as const;
+const TOO_SLOW = ['Unreachable', 'It stopped waiting for the node, which may still run the request.'] as const;
+const LONG_HEAD = ['HeadersTooLarge', 'Raise its limit on the size of URLs and headers.'] as const;
+
+/** The code and advice for the statuses that proxies send themselves. Those from 520 on are Cloudflare's. */
+const PROXY_ERRORS: Readonly<Record<number, readonly [code: string, advice: string]>> = {
+  408: ['RequestTimeout', 'The request did not arrive in time. Send it again.'],
+  413: ['BodyTooLarge', 'Raise its limit on request bodies to 8 MiB (nginx: client_max_body_size).'],
+  414: LONG_HEAD,
+  429: ['Overloaded', 'It limits the rate of requests. Try again later.'],
+  431: LONG_HEAD,
+  502: NO_NODE,
+  503: NO_NODE,
+  504: TOO_SLOW,
+  520: NO_NODE,
+  521: NO_NODE,
+  522: NO_NODE,
+  523: NO_NODE,
+  524: TOO_SLOW,
+};
+
+/** The error for a response that ended early. */
+export function truncated(url: string, why: string | undefined, cause?: unknown): ClientError {
+  const { origin } = new URL(url);
+  return new ClientError('Unreachable', `Truncated response from ${origin}${inBrackets(why)}.`, {
+    facts: { url: origin, hasBegun: true },
+    cause,
+  });
+}
+
+/** A node that predates path-names.ts rejects the parameter, or first checks the token against the placeholder. */
+const rejectsNamesInQuery = (error: unknown): boolean =>
+  error instanceof ClientError &&
+  ((error.code === 'InvalidRequest' && /^Unknown query parameter '(key|space)'/.test(error.message)) ||
+    (error.code === 'NotPermitted' && error.facts['space'] === PLACEHOLDER));
+
+const NOT_CONNECTED: ReadonlySet<unknown> = new Set([
+  'ECONNREFUSED',
+  'ENOTFOUND',
+  'EAI_AGAIN',
+  'UND_ERR_CONNECT_TIMEOUT',
+]);
+
+/** True if the node is down and certainly has not run the request: it says so, or no connection was made. */
+export function isNotRun({ code, facts, cause }: ClientError): boolean {
+  // `fetch` wraps the system's error, and node:http does not. A browser gives no reason.
+  const error = cause as { code?: unknown; cause?: { code?: unknown } } | undefined;
+  return facts['hasRun'] === false || (code === 'Unreachable' && NOT_CONNECTED.has(error?.cause?.code ?? error?.code));
 }
 
 const inBrackets = (text: string | undefined): string => (text === undefined ? '' : ` (${text})`);
@@ -381,6 +469,9 @@ export function encoded(text: string): string {
   if (/\p{Surrogate}/u.test(text)) throw new ClientError('InvalidValue', 'Text has a lone surrogate.');
   return encodeURIComponent(text);
 }
+
+/** Encodes the id of a member or a token. No id has a slash, and a proxy must not turn one into another route. */
+export const idSegment = (id: string): string => encoded(String(id).replaceAll('/', '%2F'));
 
 /** Throws `InvalidSpace` for a name that `fetch` would normalise away, and so address the default space. */
 export function spacePath(name: string): string {

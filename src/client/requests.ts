@@ -1,7 +1,8 @@
 /** Building blocks of the typed calls: plain requests, session requests and paginated listings. */
 import type { Page } from './shapes.ts';
-import { ClientError, type Query, type Sender, type SendOptions } from './http.ts';
-import { ask } from './waits.ts';
+import { ClientError, type Query, type SendOptions } from './http.ts';
+import type { Sender } from './sender.ts';
+import { ask, NEW_SESSION, SESSION_HEADER } from './waits.ts';
 
 export interface CallOptions {
   /** Aborts the call. A write that has already been applied is not rolled back. */
@@ -33,10 +34,6 @@ export class PlainRequests implements Requests {
   }
 }
 
-const SESSION_HEADER = 'hearsay-session';
-/** The header value that starts a session. */
-const NEW = 'new';
-
 /**
  * Requests in a session. A node responds once it has everything that the session has read and written. Requests run one
  * at a time, because two concurrent responses would each carry a token that misses what the other saw.
@@ -63,7 +60,7 @@ export class SessionRequests implements Requests {
 
   async #ask<Answer extends object>(method: string, path: string, options: SendOptions): Promise<Answer> {
     // Only the key and document routes support sessions.
-    const headers = /^\/v1\/(keys|documents)\//.test(path) ? { [SESSION_HEADER]: this.#token ?? NEW } : {};
+    const headers = /^\/v1\/(keys|documents)\//.test(path) ? { [SESSION_HEADER]: this.#token ?? NEW_SESSION } : {};
     try {
       const answer = await ask<Answer>(this.#sender, method, path, {
         ...options,

@@ -5,8 +5,9 @@
  * Stored data depends on this rule, so it never changes. CRC-32 is in most standard libraries, so other clients can
  * follow it. The count is part of the name: a client with another count sees no keys, instead of some of them.
  */
-import { ClientError, type Sender } from './http.ts';
+import { ClientError } from './http.ts';
 import { PlainRequests } from './requests.ts';
+import type { Sender } from './sender.ts';
 import { Keys } from './space.ts';
 
 const COUNT_MAX = 65_536;

@@ -15,6 +15,7 @@ import type {
   VerifyEvent,
 } from '../inspect/reports.ts';
 import type { Copies, ExportedItem, ImportResult, ListedKey, Page, Resolution, Written } from './shapes.ts';
+import { checkedChunks } from './end-markers.ts';
 import { eventsOf, type ServerEvent } from './events.ts';
 import {
   type BiasOption,
@@ -35,7 +36,8 @@ import {
   type Requests,
   SessionRequests,
 } from './requests.ts';
-import type { Sender, SendOptions } from './http.ts';
+import { type SendOptions, truncated } from './http.ts';
+import type { Sender } from './sender.ts';
 import { ask } from './waits.ts';
 import { type SocketClass, watch, type WatchItem, type WatchOptions } from './watch.ts';
 
@@ -248,18 +250,26 @@ export class RemoteSpace extends Keys {
   /**
    * Checks all of the node's stored data for consistency. With `isRepaired`, the node fetches corrupt data again from
    * other members. Yields `progress` events, the findings before a repair (`repaired`), and the final `report`.
+   * Throws `Unreachable` if the stream ends before the report.
    */
   async *verify({
     isRepaired = false,
     signal,
   }: CallOptions & { readonly isRepaired?: boolean | undefined } = {}): AsyncGenerator<VerifyEvent, void> {
     const options = { body: { repair: isRepaired }, waitMs: REPAIR_MS, signal };
-    for await (const { event, data } of await this.events('POST', '/v1/verify', options)) {
+    const { url, chunks } = await this.#sender.open('POST', '/v1/verify', options);
+    let hasReport = false;
+    for await (const { event, data } of eventsOf(chunks)) {
+      hasReport ||= event === 'report';
       yield { event, data: fromAnswer(data) } as unknown as VerifyEvent;
     }
+    if (!hasReport) throw truncated(url, 'the verification has no report');
   }
 
-  /** Streams a backup file: full, or the changes `since` an earlier backup. See docs/guides/BACKUP.md. */
+  /**
+   * Streams a backup file: full, or the changes `since` an earlier backup. See docs/guides/BACKUP.md. The stream throws
+   * `Unreachable` if it is truncated.
+   */
   backup({ since, cluster, signal }: BackupOptions = {}): Promise<AsyncGenerator<Uint8Array, void>> {
     return this.bytes('POST', '/v1/backup', {
       query: { cluster },
@@ -269,7 +279,7 @@ export class RemoteSpace extends Keys {
     });
   }
 
-  /** Streams the data under `prefix` as JSON Lines. The export is complete if its last line is `{"end":…}`. */
+  /** Streams the data under `prefix` as JSON Lines. The stream throws `Unreachable` if it is truncated. */
   export(prefix = '', { signal }: CallOptions = {}): Promise<AsyncGenerator<Uint8Array, void>> {
     return this.bytes('GET', '/v1/export', { query: { prefix: prefix || undefined }, signal });
   }
@@ -302,7 +312,7 @@ export class RemoteSpace extends Keys {
 
   /** Calls any route that returns bytes. Iterate the result to the end, or exit the loop with `break`. */
   async bytes(method: string, path: string, options?: SendOptions): Promise<AsyncGenerator<Uint8Array, void>> {
-    return (await this.#sender.open(method, path, options)).chunks;
+    return checkedChunks(path, await this.#sender.open(method, path, options));
   }
 
   async #ask<Answer extends object>(method: string, path: string, options: SendOptions): Promise<Answer> {

@@ -12,7 +12,8 @@ import { fromAnswer, type Json } from '../http/json.ts';
 import type { Value } from '../../crdts/value.ts';
 import type { TypeName } from './shapes.ts';
 import { eventsOf, type ServerEvent } from './events.ts';
-import { ClientError, parseObject, type Query, type Sender } from './http.ts';
+import { ClientError, parseObject, type Query } from './http.ts';
+import type { Sender } from './sender.ts';
 
 /** The latest state of one changed value. */
 export interface Change {
@@ -171,14 +172,21 @@ function overSocket(sender: Sender, query: Query, given: SocketClass | undefined
     );
   }
   return async (since, signal) => {
-    const url = sender.urlOf(PATH, { ...query, since }).replace(/^http/, 'ws');
     const protocols = [SUBPROTOCOL, ...(sender.token === undefined ? [] : [BEARER + sender.token])];
-    const inbox = new Inbox(new socketClass(url, protocols), signal);
-    if (await inbox.opened) return inbox.events();
-    signal.throwIfAborted();
-    // A page cannot see the response to a failed upgrade. Repeat the request without the upgrade to get the error.
-    const { chunks } = await sender.open('GET', PATH, { query: { ...query, since }, signal });
-    await chunks.return();
+    const tried = new Set<string>();
+    for (let url = await sender.urlOf(PATH, { ...query, since }, signal); !tried.has(url); ) {
+      tried.add(url);
+      const inbox = new Inbox(new socketClass(url.replace(/^http/, 'ws'), protocols), signal);
+      if (await inbox.opened) return inbox.events();
+      signal.throwIfAborted();
+      // A page cannot see the response to a failed upgrade. Repeat the request without the upgrade to get the error. It
+      // may instead succeed at another URL, such as that of the next node.
+      const opened = await sender.open('GET', PATH, { query: { ...query, since }, signal });
+      // A generator that has not started would not close its connection.
+      await opened.chunks.next();
+      await opened.chunks.return();
+      url = opened.url;
+    }
     throw sender.unreachable('HTTP works, but WebSockets are blocked');
   };
 }

@@ -16,6 +16,7 @@ import type { MapHandle } from '../../crdts/handles.ts';
 import { WebSocket } from 'ws';
 import { AS_SHIPPED } from '../../bench/bundle.ts';
 import { PORT_DEFAULT } from '../../bin/arguments.ts';
+import { namesIntoPath } from '../../src/http/path-names.ts';
 import { checkBody, parseTarget, Query } from '../../src/http/request.ts';
 import { findRoute, ROUTES } from '../../src/http/routes.ts';
 import type * as base64 from '../../src/system/base64.ts';
@@ -580,7 +581,7 @@ describe('the routes', () => {
     'POST /v1/resolve/{key}': (c) => c.resolve('a', { seen: [], value: 1n, fields: ['b'] }),
     'POST /v1/digests': (c) => c.recordDigests([0]),
     'GET /v1/find': (c) => c.find({ what: 'large' }),
-    'POST /v1/verify': (c) => all(c.verify()),
+    'POST /v1/verify': (c) => expect(all(c.verify())).rejects.toThrow('has no report'),
     // What is long goes into a body, so that is where all goes.
     'POST /v1/backup': (c) => c.backup({ since: 'x' }),
     'GET /v1/backup': (c) => c.bytes('GET', '/v1/backup'),
@@ -644,7 +645,7 @@ describe('the routes', () => {
     await call(new Client('http://nas.lan', { fetch }));
     const [url = '', init] = asked[0] ?? [];
     expect(init?.method).toBe(method);
-    const target = parseTarget(new URL(url).pathname + new URL(url).search);
+    const target = parseTarget(namesIntoPath(new URL(url).pathname + new URL(url).search));
     const { route, space } = findRoute(method, target);
     if (route.scope === 'space') expect(space).toBe('a/b $& 100% é');
     expect(route.path).toBe(path);
@@ -948,12 +949,13 @@ describe('without Node', () => {
     const inputs = Object.keys(metafile.inputs);
     expect(
       inputs.filter(
-        (path) => !/^(crdts\/|src\/client\/|src\/(http\/json|system\/(base64|network-reason))\.ts)/.test(path),
+        (path) =>
+          !/^(crdts\/|src\/client\/|src\/(http\/(json|path-names)|system\/(base64|network-reason))\.ts)/.test(path),
       ),
     ).toEqual([]);
     const bytes = gzipSync(outputFiles[0]?.contents ?? '', { level: 9 }).length;
-    console.log(`hearsay/client: ${bytes} bytes gzipped (at most 11300)`);
-    expect(bytes).toBeLessThanOrEqual(11_300);
+    console.log(`hearsay/client: ${bytes} bytes gzipped (at most 14700)`);
+    expect(bytes).toBeLessThanOrEqual(14_700);
   });
 
   test('it runs where there is nothing but what every platform has', async () => {

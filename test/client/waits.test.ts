@@ -35,13 +35,15 @@ function impatient(url: string, before: (asked: Asked, count: number) => unknown
 }
 
 /** Two members, of which the second is away; `back` starts it again. */
-async function halfThere(): Promise<{ store: Store; back: () => Promise<Store> }> {
+async function halfThere(
+  prepare?: (store: Store) => Promise<unknown>,
+): Promise<{ store: Store; back: () => Promise<Store> }> {
   const dir = mkdtempSync(join(tmpdir(), 'hearsay-waits-'));
   undo.push(() => rmSync(dir, { recursive: true, force: true }));
   const key = generateKey();
   const store = await open({ storage: 'memory', key, listen: { port: 0 }, alone: true });
   undo.push(() => store.close());
-  const options: OpenOptions = { dir, key, join: [store.address ?? ''] };
+  const options: OpenOptions = { dir, key, listen: { port: 0 }, join: [store.address ?? ''] };
   const back = async (): Promise<Store> => {
     const other = await open(options);
     undo.push(() => other.close());
@@ -50,6 +52,7 @@ async function halfThere(): Promise<{ store: Store; back: () => Promise<Store> }
   const other = await back();
   for await (const { members, sync } of store.watchStatus())
     if (members.filter(({ status }) => status === 'up').length === 2 && sync === 'in sync') break;
+  await prepare?.(store);
   await other.close();
   return { store, back };
 }
@@ -67,6 +70,58 @@ describe('a wait that is longer than one answer may take', () => {
     expect(asked.length).toBeGreaterThanOrEqual(3);
     expect(new Set(asked.map(({ name }) => name)).size).toBe(1);
     expect(asked[0]?.name).toMatch(/^[0-9a-f]{32}$/);
+  });
+
+  test('adds once in a named space, also when the path names the space', async () => {
+    const { store } = await halfThere((first) => first.spaces.enable().then(() => first.spaces.settled()));
+    const { client, asked } = impatient(store.address ?? '');
+    const query = { type: 'counter', w: 'all', timeoutMs: 250 };
+    const error = await outcome(client.request('POST', '/v1/spaces/x/keys/n', { query, body: { op: 'add' } }));
+    expect(error).toMatchObject({ code: 'QuorumNotReached' });
+    expect(asked).toHaveLength(3);
+    expect(await client.space('x').counter('n').get()).toBe(1);
+  });
+
+  test('does not add again on a node that lacks the first write, as behind a load balancer', async () => {
+    const { store, back } = await halfThere();
+    let url = store.address ?? '';
+    let other: Store | undefined;
+    const balanced: Fetch = async (target, init) => {
+      const response = await fetch(target.replace('http://balancer', url), init);
+      if (other !== undefined) return response;
+      const first = new Response(await response.text(), response);
+      await store.close();
+      other = await back();
+      url = other.address ?? '';
+      return first;
+    };
+    const client = new Client('http://balancer', { fetch: balanced, waitMaxMs: WAIT_MAX_MS });
+    const error = await outcome(client.counter('visits').add(5, { w: 'two', timeoutMs: 250 }));
+    expect(error).toMatchObject({ code: 'QuorumNotReached' });
+    expect(other?.counter('visits').get()).toBe(0);
+  });
+
+  test('is not split if the route has no safe way to repeat it', async () => {
+    const urls: string[] = [];
+    const fetchOnce: Fetch = async (url) => (urls.push(url), new Response('{}'));
+    const client = new Client('http://node', { fetch: fetchOnce, waitMaxMs: WAIT_MAX_MS });
+    await client.request('POST', '/v1/queues/mail', { query: { timeoutMs: 250 }, body: { op: 'add', value: 1 } });
+    expect(urls).toEqual(['http://node/v1/queues/mail?timeoutMs=250']);
+  });
+
+  test('fetches its receipt with the same key if the node cannot make a session token', async () => {
+    const sent: Record<string, string>[] = [];
+    const fetchNext: Fetch = async (_url, { headers }) =>
+      sent.push(headers) === 1
+        ? Response.json({ code: 'SessionTooLarge', detail: '' }, { status: 409 })
+        : Response.json({ dots: ['a'] });
+    const client = new Client('http://node', { fetch: fetchNext, waitMaxMs: WAIT_MAX_MS });
+    expect(await client.register('x').set(1, { w: 'two', timeoutMs: 250 })).toEqual({ dots: ['a'] });
+    const name = sent[0]?.['idempotency-key'];
+    expect(sent.map((each) => [each['idempotency-key'], each['hearsay-session']])).toEqual([
+      [name, 'new'],
+      [name, undefined],
+    ]);
   });
 
   test('ends when its own time is over, with what the node says of the write, which stands once', async () => {

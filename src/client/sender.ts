@@ -1,0 +1,110 @@
+/** Sends the requests of one space. All senders of a client share its choice of a node (failover.ts). */
+import { Failover, type RequestKind } from './failover.ts';
+import {
+  type Answered,
+  ClientError,
+  Endpoint,
+  type Opened,
+  type Query,
+  type SenderOptions,
+  type SendOptions,
+  spacePath,
+} from './http.ts';
+
+/** POST routes that change nothing. They take a body because their input can be too long for a URL. */
+const READING_POST = /^\/v1\/(spaces\/[^/]+\/)?(backup|compare|differences|digests)$/;
+
+/** Irreversible operations on the node that receives them. The client must not be the one to choose that node. */
+const ONE_NODE_ONLY: ReadonlySet<string> = new Set(['/v1/leave', '/v1/agreement/recover']);
+
+export class Sender {
+  readonly #failover: Failover;
+  /** What replaces `/v1/` in paths. */
+  readonly #root: string;
+
+  private constructor(failover: Failover, root: string) {
+    this.#failover = failover;
+    this.#root = root;
+  }
+
+  /** Returns the sender for the default space. Throws `InvalidUrl`, `InvalidToken`. */
+  static to(urls: readonly (string | URL)[], options: SenderOptions): Sender {
+    return new Sender(new Failover(urls.map((url) => new Endpoint(url, options))), '/v1/');
+  }
+
+  /** Returns a sender whose paths under `/v1/` address a named space. Throws `InvalidSpace`. */
+  in(space: string): Sender {
+    return new Sender(this.#failover, `${spacePath(space)}/`);
+  }
+
+  /** The URL of the node in use. */
+  get base(): URL {
+    return this.#failover.current.base;
+  }
+
+  get options(): SenderOptions {
+    return this.#failover.current.options;
+  }
+
+  get token(): string | undefined {
+    return this.options.token;
+  }
+
+  get signal(): AbortSignal | undefined {
+    return this.options.signal;
+  }
+
+  /** Returns the full URL for a path such as `/v1/watch`. With several nodes, it first finds one that responds. */
+  async urlOf(path: string, query: Query, signal: AbortSignal): Promise<string> {
+    return (await this.#failover.choose(signal)).urlOf(this.#inSpace(path), query);
+  }
+
+  /** Returns the response's JSON object, not decoded. Throws `ClientError`, or the reason of an aborted signal. */
+  ask<Answer extends object>(method: string, path: string, options: SendOptions = {}): Promise<Answered<Answer>> {
+    return this.#send(method, path, options, (node, cancelled) =>
+      node.ask<Answer>(method, this.#inSpace(path), { ...options, cancelled }),
+    );
+  }
+
+  /** Returns a response whose body is streamed. Throws like `ask`. */
+  open(method: string, path: string, options: SendOptions = {}): Promise<Opened> {
+    return this.#send(method, path, options, (node, cancelled) =>
+      node.open(method, this.#inSpace(path), { ...options, cancelled }),
+    );
+  }
+
+  /** Sends later requests to the next node, if there is one. */
+  moveOn(): void {
+    this.#failover.moveOn(this.#failover.current);
+  }
+
+  unreachable(why: string | undefined, cause?: unknown): ClientError {
+    return this.#failover.current.unreachable(why, cause);
+  }
+
+  async #send<Result>(
+    method: string,
+    path: string,
+    { signal }: SendOptions,
+    attempt: (node: Endpoint, cancelled?: AbortSignal) => Promise<Result>,
+  ): Promise<Result> {
+    if (ONE_NODE_ONLY.has(path) && this.#failover.nodes.length > 1)
+      throw new ClientError('InvalidOption', `${path} acts on one node. Use a client that has only that node's URL.`);
+    try {
+      return await this.#failover.send(kindOf(method, path), signal, attempt);
+    } catch (error) {
+      // The client's signal also aborts the probes, which then look like nodes that are down.
+      if (error instanceof ClientError && error.code === 'Unreachable') this.signal?.throwIfAborted();
+      throw error;
+    }
+  }
+
+  #inSpace(path: string): string {
+    return path.replace(/^\/v1\//, this.#root);
+  }
+}
+
+function kindOf(method: string, path: string): RequestKind {
+  if (method === 'GET' || method === 'HEAD' || READING_POST.test(path)) return 'read';
+  return path === '/v1/agreement/tries' ? 'try' : 'write';
+}
