@@ -1,8 +1,8 @@
 # Runs a node in a container. This file has not been built with a container engine. Its steps were run individually, and
-# test/project/ops.test.ts checks its structure.
+# test/project/ops.test.ts builds and runs a node from the files that it copies.
 #
-#     docker build -f ops/Dockerfile -t hearsay .
-#     docker run -v hearsay:/data -p 7717:7717 -e HEARSAY_KEY hearsay --address http://HOST:7717 --join http://OTHER:7717
+#     docker build -f ops/Dockerfile -t hearsay:local .
+#     docker run -v hearsay:/data -p 7717:7717 -e HEARSAY_KEY hearsay:local --address http://HOST:7717 --join http://OTHER:7717
 #
 # Pass --join and --address: containers do not forward multicast, and other machines cannot reach their addresses.
 
@@ -16,6 +16,8 @@ COPY bin ./bin
 COPY bundling ./bundling
 COPY crdts ./crdts
 COPY src ./src
+# The build also compiles the benchmarks, which import from here.
+COPY test/support ./test/support
 RUN npm run build && npm prune --omit=dev --ignore-scripts
 
 FROM node:22-bookworm-slim
@@ -26,6 +28,8 @@ COPY --from=build /build/node_modules ./node_modules
 COPY --from=build /build/dist/crdts ./dist/crdts
 COPY --from=build /build/dist/src ./dist/src
 COPY --from=build /build/dist/bin ./dist/bin
+COPY --from=build /build/dist/browser ./dist/browser
+COPY --from=build /build/dist/console ./dist/console
 # The base image provides the user `node`. A new volume inherits the owner of /data.
 RUN install -d -o node -g node -m 700 /data && ln -s /app/dist/bin/hearsay.js /usr/local/bin/hearsay
 USER node

@@ -1,15 +1,15 @@
 # A trial cluster of three nodes on one machine. This file has not been run with a container engine.
 # test/project/ops.test.ts runs the same three commands as processes.
 #
-#     docker build -f ops/Dockerfile -t hearsay .
-#     export HEARSAY_KEY=$(docker run --rm --entrypoint hearsay hearsay key create)
+#     docker build -f ops/Dockerfile -t hearsay:local .
+#     export HEARSAY_KEY=$(docker run --rm --entrypoint hearsay hearsay:local key create)
 #     docker compose -f ops/compose.yaml up
 #
 # Each node saves the key in its volume at its first start. The ports are published on loopback only. Requests through
 # them count as remote and need a token.
 
 x-node: &node
-  image: hearsay
+  image: hearsay:local
   build:
     context: ..
     dockerfile: ops/Dockerfile

@@ -1,6 +1,8 @@
 # Three nodes in Kubernetes. This file has not been run on a Kubernetes cluster. test/project/ops.test.ts runs the same
 # three commands as processes.
 #
+#     docker build -f ops/Dockerfile -t hearsay:local .
+#     kind load docker-image hearsay:local     # or push it to your registry, and change `image` below
 #     kubectl create secret generic hearsay --from-literal=key="$(hearsay key create)"
 #     kubectl apply -f ops/kubernetes.yaml
 #
@@ -43,7 +45,9 @@ spec:
         fsGroupChangePolicy: OnRootMismatch
       containers:
         - name: hearsay
-          image: hearsay
+          # Without a tag or this policy, Kubernetes always pulls, and never uses an image that is on the machine.
+          image: hearsay:local
+          imagePullPolicy: IfNotPresent
           args:
             - --name
             - $(POD)

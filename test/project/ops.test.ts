@@ -2,12 +2,13 @@
  * What is in ops/ is what it says: by the judgement of the tools that read it, where those are installed (systemd-analyze,
  * promtool), and by checks of our own where no such tool is at hand (containers, the dashboard).
  */
-import { spawnSync } from 'node:child_process';
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { execFile, spawnSync } from 'node:child_process';
+import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { basename, join, relative } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { afterAll, describe, expect, test } from 'vitest';
+import { promisify } from 'node:util';
+import { afterAll, describe, expect, onTestFinished, test } from 'vitest';
 import { parse, parseAllDocuments } from 'yaml';
 import { METRICS } from '../../src/telemetry/metrics.ts';
 import { generateKey, open } from '../../src/index.ts';
@@ -85,6 +86,45 @@ describe('the image', () => {
     expect(sources).toContain('rolldown.config.ts');
     const { include } = JSON.parse(read('tsconfig.build.json')) as { include: string[] };
     for (const folder of include) expect(sources).toContain(folder);
+  });
+
+  /** Carries out COPY instructions into a new directory. `from` resolves their sources. */
+  function stage(name: string, copies: readonly string[], from: (source: string) => string): string {
+    const root = join(directory, name);
+    mkdirSync(root);
+    for (const copy of copies) {
+      const sources = copy.split(' ').filter((word) => !word.startsWith('--'));
+      const target = sources.pop() as string;
+      for (const source of sources)
+        cpSync(from(source), join(root, target, target.endsWith('/') ? basename(source) : ''), { recursive: true });
+    }
+    return root;
+  }
+
+  test('builds from the files that it copies, and then serves the console and the browser build', async () => {
+    const isFromBuild = (copy: string): boolean => copy.startsWith('--from=build ');
+    const sources = of('COPY').filter((copy) => !isFromBuild(copy));
+    const built = stage('build', sources, (source) => join(repository, source));
+    // In place of `npm ci`. Copying it copies the link.
+    symlinkSync(join(repository, 'node_modules'), join(built, 'node_modules'));
+    await promisify(execFile)('npm', ['run', 'build'], { cwd: built });
+    const app = stage('app', of('COPY').filter(isFromBuild), (source) => join(built, relative('/build', source)));
+    const program = join(app, /ln -s \/app\/(\S+)/.exec(of('RUN').join('\n'))?.[1] ?? '');
+    const site = join(directory, 'site');
+    mkdirSync(site);
+    writeFileSync(join(site, 'index.html'), '');
+    const node = await startNode(['--dir', join(app, 'data'), '--host', '127.0.0.1', '--serve', site], { program });
+    onTestFinished(async () => void (await node.stop()));
+    for (const url of [(node.introduction as { console: string }).console, `${node.url}/hearsay/index.js`])
+      expect((await fetch(url)).status, url).toBe(200);
+  }, 300_000);
+
+  test('has one tag everywhere, and Kubernetes uses the local copy', () => {
+    const tag = /docker build .* -t (\S+:\S+) /.exec(read('ops/Dockerfile'))?.[1];
+    expect(tag).not.toMatch(/:latest$/);
+    for (const file of ['ops/compose.yaml', 'ops/kubernetes.yaml']) expect(read(file)).toContain(`image: ${tag}\n`);
+    expect(read('docs/guides/OPERATIONS.md')).toContain(`-t ${tag} `);
+    expect(read('ops/kubernetes.yaml')).toContain('imagePullPolicy: IfNotPresent');
   });
 
   test('runs as a user without rights, in a directory of its own, and says how it is', async () => {
