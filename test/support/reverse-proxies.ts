@@ -22,7 +22,7 @@ export interface ReverseProxy {
   stop(): Promise<void>;
 }
 
-export interface CaddyOptions {
+export interface ProxyOptions {
   /** Terminates TLS with a self-signed certificate, made by `openssl`. */
   readonly tls?: boolean;
   /** The host in `url` and in the certificate. The test must resolve it to loopback. Default: 127.0.0.1. */
@@ -33,17 +33,22 @@ export interface CaddyOptions {
 const ATTEMPTS_MAX = 5;
 
 /** Starts nginx with its defaults and these directives in its one `server` block, such as `location / { ... }`. */
-export async function startNginx(directives: string): Promise<ReverseProxy> {
+export async function startNginx(
+  directives: string,
+  { tls = false, host = '127.0.0.1' }: ProxyOptions = {},
+): Promise<ReverseProxy> {
   const directory = temporaryDirectory();
+  if (tls) makeCertificate(directory, host);
+  const ssl = tls ? ' ssl; ssl_certificate cert.pem; ssl_certificate_key key.pem' : '';
   const temporaryPaths = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi']
     .map((name) => `${name}_temp_path ${join(directory, name)};`)
     .join(' ');
-  return start(directory, 'http://127.0.0.1', (port) => {
+  return start(directory, `${tls ? 'https' : 'http'}://${host}`, (port) => {
     const file = join(directory, 'nginx.conf');
     writeFileSync(
       file,
       `daemon off; master_process off; pid ${join(directory, 'pid')}; error_log stderr notice; events {}
-       http { access_log off; ${temporaryPaths} server { listen 127.0.0.1:${port}; ${directives} } }`,
+       http { access_log off; ${temporaryPaths} server { listen 127.0.0.1:${port}${ssl}; ${directives} } }`,
     );
     // nginx logs its version once it has opened its sockets.
     return {
@@ -60,7 +65,7 @@ export async function startNginx(directives: string): Promise<ReverseProxy> {
  */
 export async function startCaddy(
   directives: string,
-  { tls = false, host = '127.0.0.1' }: CaddyOptions = {},
+  { tls = false, host = '127.0.0.1' }: ProxyOptions = {},
 ): Promise<ReverseProxy & { readonly certificate: string | undefined }> {
   const directory = temporaryDirectory();
   const certificate = tls ? makeCertificate(directory, host) : undefined;
