@@ -18,7 +18,7 @@ import type { ClusterKey } from '../auth/key.ts';
 import type { TokenClaims } from '../auth/token.ts';
 import { writableOf } from '../cluster/grants.ts';
 import { grantIn, spaceNotCovered } from '../cluster/space-grants.ts';
-import { isForeignPage, isOnThisMachine, isOwnHost, originOf } from './browsers.ts';
+import { isForeignPage, isOnThisMachine, isOwnHost, isProxied, originOf } from './browsers.ts';
 import type { Query } from './request.ts';
 import { type Caller, type Needs, NEEDS, type Route } from './route.ts';
 
@@ -54,7 +54,7 @@ export function callerOf(
     throw new HearsayError('ForeignPage', 'The API rejects web pages from other sites. Allow the origin with --cors.');
   }
   if (bearer !== undefined) return callerWith(bearer, authority);
-  if (isPermitted || !isOnThisMachine(request) || isPassedOn(request)) {
+  if (isPermitted || !isOnThisMachine(request) || isProxied(request)) {
     const text = 'This request needs a token. Only programs on the machine that runs the node may omit it.';
     throw new HearsayError(
       'TokenRequired',
@@ -113,11 +113,6 @@ export function callerFor(caller: Caller, { scope, path }: Route, space: string 
 }
 
 const refused = (why: string): HearsayError => new HearsayError('TokenRefused', `The token was rejected. ${why}`);
-
-/** Headers by which a local proxy marks a forwarded request. */
-const PASSED_ON = ['forwarded', 'x-forwarded-for', 'x-real-ip', 'via'] as const;
-
-const isPassedOn = ({ headers }: IncomingMessage): boolean => PASSED_ON.some((name) => headers[name] !== undefined);
 
 /** Returns true if the caller's token has expired or been revoked. Used to end open streams. */
 export const hasEnded = ({ token }: Caller, authority: Authority | null): boolean =>
