@@ -132,7 +132,7 @@ export async function backup(file: string, { json, since, cluster, ...options }:
   if (file === '-') return await pipeline(stream, process.stdout, { end: false });
   await whole(target, async (part) => {
     await pipeline(stream, createWriteStream(part));
-    // Check the start and the end of the file, to detect a truncated response.
+    // Check that the file starts and ends as a backup does before it replaces an older one.
     await backupSince(part);
   });
   progress.end();
@@ -277,7 +277,6 @@ export async function exportValues(prefix: string, { out, json, format, ...optio
         if (target !== undefined || !isTerminal) progress.show(lines);
         yield Buffer.from(text);
       }
-      if (!/\n\{"end":\d+[^\n]*\}\n$/.test(tail)) throw truncatedExport();
     })(),
   );
   if (target === undefined) await pipeline(seen, process.stdout, { end: false });
@@ -289,9 +288,6 @@ export async function exportValues(prefix: string, { out, json, format, ...optio
   if (json) await printJson({ file: out, items: lines - 1 });
   else note(`${out}: ${count(lines - 1)} items`);
 }
-
-const truncatedExport = (): Failure =>
-  new Failure(EXIT.failed, 'Unreachable', 'The response was truncated, so the export is incomplete.');
 
 async function exportCsv(
   chunks: AsyncIterable<Uint8Array>,
@@ -314,7 +310,6 @@ async function exportCsv(
     }
   }
   progress.end();
-  if (!/^\{"end":\d+.*\}$/s.test(last)) throw truncatedExport();
   const { text, rowCount } = sheet.finish();
   if (target === undefined) await pipeline(Readable.from([text]), process.stdout, { end: false });
   else await whole(target, (part) => writeFile(part, text));

@@ -86,11 +86,27 @@ describe.skipIf(!hasNginx)('a stream that is cut short behind nginx', () => {
     await expect(buffer(await client.export())).rejects.toMatchObject(TRUNCATED);
     await expect(client.request('GET', '/v1/keys?values')).rejects.toMatchObject(TRUNCATED);
     await expect((await fetch(await client.backupUrl())).arrayBuffer()).rejects.toThrow('terminated');
-    for (const command of [['backup', '-'], ['export']])
+    for (const command of [['backup', '-'], ['export'], ['export', '--format', 'csv']])
       expect(await run([...command, '--url', url])).toMatchObject({
         code: 3,
         err: expect.stringContaining('Truncated'),
       });
+  });
+
+  test('is listed again by a watch, up to the end of the listing', async () => {
+    const store = await filled();
+    const [cut, whole] = [await behindNginx(await crashing(store, 200_000)), await behindNginx(store.port)];
+    let requests = 0;
+    const client = new Client(cut, {
+      fetch: (url, init) => fetch(requests++ === 0 ? url : url.replace(cut, whole), init),
+    });
+    const listed = new Set<string>();
+    for await (const item of client.watch('', { since: 'start' })) {
+      if (item.event === 'listing-ends') break;
+      if (item.event === 'change') listed.add(item.key);
+      else listed.clear();
+    }
+    expect([listed.size, requests]).toEqual([30, 2]);
   });
 
   test('is not confused with a whole one', async () => {
