@@ -558,15 +558,24 @@ export class Engine extends Records {
   }
 
   /**
-   * Recovers from lost events. Shrinks the clock to exactly the dots that the records hold, so that peers resend the
-   * rest, and rebuilds everything derived from the records. Deletes the rows for which `isCorrupt` is true, by default
-   * the undecodable ones. Reads the whole store and calls `visit` for each remaining row. The replica needs a new actor
-   * afterwards.
+   * Recovers from lost events. Shrinks the clock, so that peers resend them, and rebuilds everything derived from the
+   * records. Deletes the rows for which `isCorrupt` is true, by default the undecodable ones. Reads the whole store and
+   * calls `visit` for each remaining row. The replica needs a new actor afterwards.
+   *
+   * ⚑ forget-lost: the clock loses the dots that the index lists and no row holds. If the index is incomplete, or
+   * `isWholeLoss` doubts that those are all, the clock keeps only the dots that the rows hold. That also forgets which
+   * dots were replaced, so a peer that has missed a delete brings the value back.
    */
   shrinkToHeld(
     visit: (path: Path, row: Row) => void,
     isCorrupt: (path: Path, row: Row | null) => boolean = (_, row) => row === null,
+    isWholeLoss: (lost: Clock) => boolean = () => false,
   ): void {
+    const indexed = new Clock();
+    for (const [key] of this.dots.range('', KEYS_END)) {
+      const { actor, n } = dotOfKey(key);
+      if (this.clock.has(actor, n)) indexed.add(actor, n);
+    }
     const corrupt: Path[] = [];
     for (const [path, row] of this.storedRows('', PATHS_END)) if (isCorrupt(path, row)) corrupt.push(path);
     for (const index of [this.dots, this.tombstoneDots, this.#expiries, this.#empty]) {
@@ -594,7 +603,8 @@ export class Engine extends Records {
         this.index(path, entry);
       }
     }
-    this.#fallBackTo(held);
+    const lost = indexed.minus(held);
+    this.#fallBackTo(indexed.contains(held) && isWholeLoss(lost) ? this.clock.minus(lost) : held);
     this.actor = null;
   }
 

@@ -51,17 +51,22 @@ export function settle(store: OrderedStore, gaps: readonly Gap[]): Lost {
   const engine = new Engine(store);
   const lost = lostIn(engine);
   const sum = new Fingerprint(sha256);
-  engine.shrinkToHeld((path, row) => sum.addRow(path, row), isLost);
+  const isLostOf = (...letters: string[]): boolean => gaps.some(({ start, end }) => isAnyOf(letters, start, end));
+  const isAtLeast = isLostOf('d', 'i') && isLostOf('r');
+  engine.shrinkToHeld(
+    (path, row) => sum.addRow(path, row),
+    isLost,
+    () => !isAtLeast,
+  );
   engine.closeBatch();
   // If no record is lost but the sum differs, a value has changed. Keep the stored fingerprint, which reveals that.
   if (lost.size > 0 || store.get(FINGERPRINT_KEY) === undefined) {
     store.put(FINGERPRINT_KEY, sum.bytes());
     store.delete(`${FINGERPRINT_KEY}o`);
   }
-  const isLostOf = (...letters: string[]): boolean => gaps.some(({ start, end }) => isAnyOf(letters, start, end));
   return {
     records: lost.size,
-    isAtLeast: isLostOf('d', 'i') && isLostOf('r'),
+    isAtLeast,
     keys: [...new Set([...lost].filter((path) => !path.startsWith(SYSTEM)).map((path) => nameOfCorrupt(path)))].slice(
       0,
       KEYS_NAMED,

@@ -7,8 +7,8 @@
  * bug. It raises an *alarm*, and each side runs an *audit*, which recomputes the sum from its records:
  *
  *     alarm ──audit: sum all records──▶ the sum differs from the running sum: this node lost events.
- *       │                               It shrinks its clock to the dots it holds, closes all links and takes a new
- *       │                               actor. Its peers then resend everything else.
+ *       │                               It removes the lost dots from its clock, closes all links and takes a new
+ *       │                               actor. Its peers then resend them.
  *       └──▶ the sum matches: this node is self-consistent. It compares the sums of 256 buckets of paths with the
  *            peer's, and each side copies its records in the differing buckets to the other.
  *

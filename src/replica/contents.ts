@@ -176,17 +176,20 @@ export class Contents {
   // ---------------------------------------------------------------- lost events
 
   #onLost(isRepair: boolean): void {
-    const { engine, identity, links } = this.#core;
+    const { engine, holders, identity, links, role } = this.#core;
     const { hash, touched, hangUp, file } = this.#parts;
     // ⚑ damage-first: unreadable data is not lost yet, but the steps below would lose it.
     file.refuseDamaged?.();
     const sum = new Fingerprint(hash);
     const owed = this.#fingerprint;
     const known = engine.clock.clone();
+    // A member finds what the dot index does not show by comparing contents with another member.
+    const canCompare = role === 'member' && holders.listed().size > 1;
     // Only an explicit repair also drops records that fail validation. A newer version may have written valid ones.
     engine.shrinkToHeld(
       (path, row) => sum.addRow(path, row),
       isRepair ? (path, row) => corruptionOf(engine, path, row) !== null : undefined,
+      (lost) => !lost.isEmpty || canCompare || sum.equals(owed.bytes()),
     );
     identity.forget();
     owed.subtract(sum);

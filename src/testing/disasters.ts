@@ -6,7 +6,7 @@
  * not a failure. The oracle (oracle.ts) is told which events existed only on the affected disk, so that it does not
  * expect them at the end.
  */
-import { Clock } from '../../crdts/clock.ts';
+import type { Clock } from '../../crdts/clock.ts';
 import { clockOn, hasDurable } from './disk-clocks.ts';
 import type { Backup } from './disk.ts';
 import type { Oracle, Rot } from './oracle.ts';
@@ -115,10 +115,7 @@ export class Disasters {
     if (node.core !== null || node.role !== 'member' || (this.#rotten ?? node) !== node) return false;
     const others = this.#otherMembers(node).map(({ disk }) => disk);
     if (others.length === 0) return false;
-    const before = clockOn(node.disk);
-    if (!this.#oracle.rot(node.disk, before, index, how, others)) return false;
-    // The consistency guard will shrink the clock to the stored dots, so treat this as a rollback to an empty disk.
-    this.#oracle.wentBack(before, new Clock(), others.map(clockOn));
+    if (!this.#oracle.rot(node.disk, index, how, others)) return false;
     this.#hasGoneBack = true;
     this.#rotten = node;
     return true;

@@ -36,7 +36,6 @@ const isBatchClosed = (node: SimulatedNode): boolean => node.core !== null && !n
 
 /** Checks that members with equal clocks and no per-record causal context have equal contents. */
 export function checkMidway(cluster: Cluster): void {
-  if (cluster.disasters.hasRotted) return;
   const seen: { node: SimulatedNode; clock: Clock }[] = [];
   for (const node of cluster.nodes) {
     if (!isMember(node) || !isBatchClosed(node)) continue;
@@ -49,8 +48,10 @@ export function checkMidway(cluster: Cluster): void {
 
 function checkTwins(cluster: Cluster, a: SimulatedNode, b: SimulatedNode): void {
   if (cluster.processes.statusOf(a).hasResidue || cluster.processes.statusOf(b).hasResidue) return;
-  const atA = liveOn(a.disk);
-  const atB = liveOn(b.disk);
+  const intactOn = ({ disk }: SimulatedNode): string[] =>
+    liveOn(disk).filter((id) => !cluster.oracle.isAtRottenPath(id));
+  const atA = intactOn(a);
+  const atB = intactOn(b);
   if (atA.join() === atB.join()) return;
   const alone = (ids: readonly string[], others: readonly string[]): string =>
     ids
@@ -101,9 +102,7 @@ function rest(cluster: Cluster): void {
         if (!cluster.disasters.hasRotted || isHealed(cluster)) return;
       }
     }
-    if (cluster.nowMs <= endMs && cluster.runToNext()) continue;
-    if (cluster.isCalm && isSettled(cluster) && isBlindForGood(cluster)) return;
-    failure('NotSettled', describeUnsettled(cluster));
+    if (cluster.nowMs > endMs || !cluster.runToNext()) failure('NotSettled', describeUnsettled(cluster));
   }
 }
 
@@ -160,21 +159,6 @@ function isHealed(cluster: Cluster): boolean {
   return others.every((contents) => contents === first) && isSettled(cluster);
 }
 
-/**
- * True if the consistency guards can never compare. This happens when a leaf has seen an event that all members lost,
- * and has passed on what it replaced. The resulting per-record causal context can never be pruned, and the guards skip
- * replicas that have any (src/repair/guard.ts).
- */
-function isBlindForGood(cluster: Cluster): boolean {
-  return (
-    mayKeepCausalContext(cluster) && insidersOf(cluster).some((node) => cluster.processes.statusOf(node).hasResidue)
-  );
-}
-
-/** True if members lost events with their disks, or if one shrank its clock and only a leaf knows what was replaced. */
-const mayKeepCausalContext = ({ oracle, disasters, nodes }: Cluster): boolean =>
-  oracle.hasExcuses || (disasters.hasRotted && nodes.some(({ role }) => role === 'leaf'));
-
 function describeUnsettled(cluster: Cluster): string {
   const lines = insidersOf(cluster).map((node) => {
     const { clock, links, hasResidue } = cluster.processes.statusOf(node);
@@ -219,7 +203,7 @@ function checkContents(cluster: Cluster): void {
   const { oracle } = cluster;
   const nodes = insidersOf(cluster);
   const members = nodes.filter(isMember);
-  oracle.mayRotSpread = cluster.disasters.hasRotted && cluster.processes.countOf('round: alive applied') > 0;
+  oracle.hasListedLiveDots = cluster.processes.countOf('round: alive applied') > 0;
   const first = members[0];
   if (first === undefined) return failure('NobodyLeft', 'All members have left.');
   const clock = clockOn(first.disk);
@@ -240,7 +224,7 @@ function checkContents(cluster: Cluster): void {
       if (own !== order) failure('OrdersDiffer', `${first.name} and ${node.name} order a list differently.`);
     }
     if (status.hasResidue) {
-      if (!mayKeepCausalContext(cluster))
+      if (!oracle.hasExcuses)
         failure('ResidueLeft', `${node.name} still has per-record causal context after settling.`);
       continue;
     }
@@ -249,8 +233,6 @@ function checkContents(cluster: Cluster): void {
       failure('Fingerprints', `${first.name} and ${node.name} have the same contents but different fingerprints.`);
   }
   oracle.checkSurvivors(clock, first.name);
-  // A member may have synced a leaf before it noticed that it had lost records, and leaves have no consistency guard.
-  if (cluster.disasters.hasRotted) return;
   for (const node of nodes) {
     if (isMember(node)) continue;
     oracle.checkContents(node.disk, expected, node.name, node.interests);

@@ -29,6 +29,7 @@ import { NODES } from '../cluster/node-record.ts';
 import { verify } from '../inspect/verify.ts';
 import { Fingerprint } from '../repair/fingerprint.ts';
 import { rowIn, type SimulatedDisk } from './disk.ts';
+import { clockOn } from './disk-clocks.ts';
 import { failure } from './failure.ts';
 import { isPathHeld } from './operations.ts';
 import { cheapHash } from './random.ts';
@@ -132,15 +133,18 @@ export class Oracle {
   readonly #unadvertised = new Map<DotId, SimulatedEvent>();
   /** Paths at which a disk rollback may have lost a durable event. */
   readonly #excused = new Set<Path>();
-  /** The records that a disk lost. The sets below hold their dots, and those that were lost without a trace. */
-  readonly #rotten = new Map<Path, { readonly known: Clock }>();
+  /** The paths of corrupted records, and the dots that they held. */
+  readonly #rotten = new Set<Path>();
   readonly #rotted = new Set<DotId>();
+  /** Of those dots: the ones whose row is missing instead of unreadable, and the ones that the dot index lost too. */
+  readonly #vanished = new Set<DotId>();
   readonly #traceless = new Set<DotId>();
-  /**
-   * A replica that lost a dot without a trace may report it as deleted in a full anti-entropy round before it notices.
-   */
-  mayRotSpread = false;
-  readonly #rottenDots = new Set<DotId>();
+  /** Corrupted dots that no other member had. */
+  readonly #lastCopies = new Set<DotId>();
+  /** Vanished dots whose record a replica changed before it noticed the loss. Its peers then remove them too. */
+  readonly #overwritten = new Set<DotId>();
+  /** A full round has listed the live dots, and so reported the traceless ones as deleted. */
+  hasListedLiveDots = false;
   /** Removed nodes, and the chains that they extended without any remaining member's knowledge (decision 11). */
   readonly #removed = new Set<number>();
   readonly #outsideChains = new Set<string>();
@@ -172,6 +176,11 @@ export class Oracle {
   /** A disk may have lost a durable event of this record that no other replica had. */
   isExcused(path: Path): boolean {
     return this.#excused.has(path);
+  }
+
+  /** Whether the dot belongs to a record that was corrupted on some disk. */
+  isAtRottenPath(id: DotId): boolean {
+    return this.#rotten.size > 0 && this.#rotten.has(this.#events.get(id)?.path ?? '');
   }
 
   name(actor: Actor): string {
@@ -210,12 +219,21 @@ export class Oracle {
     if (key.charCodeAt(0) !== ROW_SPACE) return;
     const path = key.slice(ROWS.length);
     const before = new Set(rowOf(disk.before(key)).entries.map(idOf));
+    if (this.#rotten.has(path)) this.#noteOverwritten(disk, path, before, rowOf(value));
     for (const entry of rowOf(value).entries) {
       const id = idOf(entry);
       if (before.has(id)) continue;
       const event = this.#events.get(id);
       if (event === undefined) this.#happened(run, disk, entry, path);
       else if (event.run !== run) this.#heard(run, event, path);
+    }
+  }
+
+  #noteOverwritten(disk: SimulatedDisk, path: Path, before: ReadonlySet<DotId>, after: Row): void {
+    for (const id of this.#vanished) {
+      const event = this.#events.get(id) as SimulatedEvent;
+      if (event.path !== path || before.has(id) || after.entries.some((entry) => idOf(entry) === id)) continue;
+      if (clockOn(disk).has(event.actor, event.n)) this.#overwritten.add(id);
     }
   }
 
@@ -414,23 +432,23 @@ export class Oracle {
   /**
    * Corrupts a record on a disk. With `whole`, it also removes the record's dots from the indexes and its share from
    * the stored fingerprint, as if the writes had never happened. Dots that no other replica has may be lost
-   * permanently, and the record's deletes may be undone. `known` is that disk's clock. Returns false if the disk has no
-   * user records.
+   * permanently, and the record's deletes may be undone. Returns false if the disk has no user records.
    */
-  rot(disk: SimulatedDisk, known: Clock, index: number, how: Rot, others: readonly SimulatedDisk[]): boolean {
+  rot(disk: SimulatedDisk, index: number, how: Rot, others: readonly SimulatedDisk[]): boolean {
     const rows = [...disk.range(ROWS, ROWS_END)].filter(([key]) => !key.startsWith(SYSTEM, ROWS.length));
     const row = rows[index % Math.max(1, rows.length)];
     if (row === undefined) return false;
     const [key, bytes] = row;
     const path = key.slice(ROWS.length);
     const { entries } = rowOf(bytes);
-    if (!this.#rotten.has(path)) this.#rotten.set(path, { known });
+    this.#rotten.add(path);
     if (how === 'garbled') disk.put(key, GARBAGE);
     else disk.delete(key);
     const dots = dotIndexOn(disk);
     for (const entry of entries) {
       const id = idOf(entry);
       this.#rotted.add(id);
+      if (how !== 'garbled') this.#vanished.add(id);
       if (how !== 'whole') continue;
       this.#traceless.add(id);
       dots.delete(id);
@@ -457,7 +475,13 @@ export class Oracle {
    * they were durable.
    */
   checkRot(disks: readonly SimulatedDisk[]): void {
-    for (const id of this.#rotted) if (!disks.some((disk) => this.#isOn(disk, id))) this.#rottenDots.add(id);
+    for (const id of this.#rotted) {
+      const event = this.#events.get(id) as SimulatedEvent;
+      if (disks.some((disk) => this.#isOn(disk, id))) continue;
+      this.#lastCopies.add(id);
+      event.mayBeLost = true;
+      this.#excused.add(event.path);
+    }
   }
 
   #isOn(disk: SimulatedDisk, id: DotId): boolean {
@@ -499,17 +523,9 @@ export class Oracle {
    */
   checkSurvivors(clock: Clock, who: string): void {
     let known = 0;
-    // A replica that detects lost events shrinks its clock to the dots it stores. That also forgets replaced events and
-    // pruned deletes, even if no other replica knew them. And the other holder of a corrupted dot may have crashed
-    // before the dot was durable there.
-    const forgotten = new Set(this.#rottenDots);
-    if (this.#rotten.size > 0) {
-      for (const { id, entry, replaces } of this.#events.values())
-        for (const gone of entry.kind === 'ghost' ? [id, ...replaces] : replaces) forgotten.add(gone);
-    }
     for (const event of this.#events.values()) {
       if (clock.has(event.actor, event.n)) known++;
-      else if (!forgotten.has(event.id) && !event.mayBeLost && event.run.durable >= event.batch) {
+      else if (!event.mayBeLost && event.run.durable >= event.batch) {
         failure('WriteLost', `${who} lacks ${this.nameOf(event.id)}, which was durable on ${event.run.name}.`);
       }
     }
@@ -542,13 +558,13 @@ export class Oracle {
         failure('NotItsShare', `${who} stores a record outside its prefixes.`);
       for (const entry of entries) found += this.#checkEntry(path, entry, expected, who);
       const sum = expected.counters.get(path);
-      if (sum === undefined || counterValue(entries) === sum || this.#rotten.size > 0) continue;
+      if (sum === undefined || counterValue(entries) === sum || this.#rotten.has(path)) continue;
       if (!this.#excused.has(path) && !this.#mayHaveComeBack(path)) {
         failure('CounterNotExact', `A counter on ${who} is ${counterValue(entries)} but should be ${sum}.`);
       }
     }
     const wanted = isShare ? this.#share(expected.live, interests) : expected.live;
-    if (found !== wanted.size) this.#checkMissing(disk, wanted, who);
+    if (found !== wanted.size) this.#checkMissing(disk, wanted, who, isShare);
   }
 
   #checkEntry(path: Path, entry: Entry, expected: Expected, who: string): number {
@@ -562,33 +578,25 @@ export class Oracle {
       failure('DotReused', `${who} stores ${this.nameOf(id)} with contents that its author did not write.`);
     if (kind !== 'live') return 0;
     if (expected.live.has(id)) return 1;
-    // A replica that detects lost events also forgets which dots were replaced, so those dots may come back.
-    if (this.#rotten.size > 0) return 0;
+    // The event that replaced this dot may have been lost with the record.
+    if (this.#rotten.has(path)) return 0;
     return failure(
       'CameBack',
       `${who} stores ${this.nameOf(id)} as live, although ${this.#replacersOf(id)} replaced it.`,
     );
   }
 
-  #checkMissing(disk: SimulatedDisk, wanted: ReadonlySet<DotId>, who: string): void {
+  #checkMissing(disk: SimulatedDisk, wanted: ReadonlySet<DotId>, who: string, isLeaf: boolean): void {
     for (const id of wanted) {
-      if (this.#isOn(disk, id) || this.#rottenDots.has(id)) continue;
-      if (this.mayRotSpread && this.#traceless.has(id)) continue;
-      if (this.#isOverRot((this.#events.get(id) as SimulatedEvent).path)) continue;
+      if (this.#isOn(disk, id) || this.#lastCopies.has(id)) continue;
+      // The conditions under which a vanished record counts as deleted (docs/ARCHITECTURE.md).
+      if (this.#overwritten.has(id)) continue;
+      if (this.#traceless.has(id) && (isLeaf || this.hasListedLiveDots)) continue;
       // The event that removed this dot may itself have been lost, while a later event carried its effect.
       const { path } = this.#events.get(id) as SimulatedEvent;
       if (this.#excused.has(path) && this.#lostReplacers(id).length > 0) continue;
       failure('Vanished', `${who} lacks ${this.nameOf(id)}, and no surviving event replaced it.`);
     }
-  }
-
-  /** True if a lost record has a newer event. The replica that lost it then reports the lost dots as replaced. */
-  #isOverRot(path: Path): boolean {
-    const rot = this.#rotten.get(path);
-    if (rot === undefined) return false;
-    for (const event of this.#events.values())
-      if (event.path === path && !rot.known.has(event.actor, event.n)) return true;
-    return false;
   }
 
   #share(live: ReadonlySet<DotId>, interests: readonly string[] | null): Set<DotId> {

@@ -479,6 +479,14 @@ export const MUTANTS: readonly Mutant[] = [
     profile: 'rot',
   },
   {
+    rule: 'forget-lost',
+    without: 'a replica that lost a record still knows what other records replaced',
+    patches: [
+      patch('crdts/engine.ts', 'indexed.contains(held) && isWholeLoss(lost) ? this.clock.minus(lost) : held', 'held'),
+    ],
+    profile: 'rot',
+  },
+  {
     rule: 'backup-alive',
     without: 'an incremental one tells what is still there',
     patches: [patch('src/backup/pieces.ts', '    yield* alive(engine, since.clock, tally);\n', '')],
