@@ -418,18 +418,17 @@ export class Engine extends Records {
    * dots received. All other newly covered dots go into the causal context of these records.
    */
   receive(all: readonly SentRecord[], advertised: DotSet, ahead: Clock): void {
-    for (const record of all) if (record.isPartial) this.#receivePartial(record);
-    const records = all.filter(({ isPartial }) => !isPartial);
-    // A partial record does not keep the sender's clock, but the rest of its batch may still be missing.
-    if (records.length === 0) return all.length > 0 ? this.#uncover(ahead) : undefined;
+    if (all.length === 0) return;
     const unsent = ahead.clone();
     // Exclude omitted dots too. If the sender is wrong to assume that the clock has one, this replica must not claim to
     // have seen it.
-    for (const { entries } of records)
+    for (const { entries } of all)
       for (const { kind, actor, n } of entries)
         if (!ahead.isLarge || (kind === 'omitted' && !this.clock.has(actor, n))) unsent.remove(actor, n);
     // A large context may keep dots that the clock has. It then stays a cheap copy of the previous one.
     const beyond = ahead.isLarge ? unsent : this.#lacking(unsent);
+    for (const record of all) if (record.isPartial) this.#receivePartial(record, beyond);
+    const records = all.filter(({ isPartial }) => !isPartial);
     const isMany = ahead.isLarge || records.length >= SHARED_CAUSAL_CONTEXT_RECORDS_MIN;
     // Maps an old shared context to its extension, so records keep sharing. Several members may send the same records
     // at once.
@@ -466,12 +465,17 @@ export class Engine extends Records {
     }
   }
 
-  /** ⚑ partial-record: the record's own causal context is all that it covers. */
-  #receivePartial({ path, entries, causalContext }: SentRecord): void {
+  /**
+   * ⚑ partial-record: only the record's own causal context removes dots. What else the sender had seen is stored as for a
+   * whole record, so that it travels on with the addition. That hides no live dot, because the record has all that the
+   * clock lacks.
+   */
+  #receivePartial({ path, entries, causalContext, causes }: SentRecord, beyond: Clock): void {
     const covered = causalContext ?? new Clock();
     const before = this.readOf(path, new Set(entries.map(({ actor }) => actor)));
     const after = join(before.entries, entries, this.clock, this.coverage(before, path), covered);
-    const kept = this.#extended(before.causalContext, this.#lacking(covered));
+    const more = this.#sum(beyond, this.#sum(this.#lacking(covered), causes ? this.#lacking(causes) : null));
+    const kept = this.#extended(before.causalContext, more);
     if (after !== before.entries || kept !== before.causalContext)
       this.write(path, before, { entries: after, causalContext: kept });
     for (const entry of entries) if (entry.kind === 'live') this.learn(entry.actor, entry.n, entry.n);

@@ -232,6 +232,8 @@ export interface SentRecord {
    * nothing about dots outside its entries and its causal context.
    */
   readonly isPartial?: true;
+  /** For a received partial record: the causal context that it has on the sender (`withChainContext`). */
+  readonly causes?: Clock | null;
 }
 
 /**

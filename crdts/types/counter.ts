@@ -125,6 +125,7 @@ export function summaryOf(value: bigint, isPresent: boolean, name: number): Entr
 /**
  * Gives a partial record its causal context. ⚑ partial-record: an addition replaced the earlier dots of its chain, and
  * nothing else. The actor's events between the chain's start and the addition are those dots, or are at other paths.
+ * The context that was sent must not remove dots of other chains, so it becomes the record's `causes`.
  */
 export function withChainContext(record: SentRecord): SentRecord {
   const causalContext = new Clock();
@@ -133,7 +134,7 @@ export function withChainContext(record: SentRecord): SentRecord {
     if (begin < entry.n) causalContext.add(entry.actor, begin, entry.n);
   }
   for (const { actor, n } of record.entries) causalContext.remove(actor, n);
-  return { ...record, causalContext };
+  return { ...record, causalContext, causes: record.causalContext };
 }
 
 /** Returns true while any addition survives, even if the sum is 0. */

@@ -102,8 +102,8 @@ export function checkScopes({ peer }: Link, scopes: Clock): void {
 export function checkCausalContext(engine: Engine, { peer }: Link, records: readonly SentRecord[]): void {
   const causalContext = peer.ahead.clone();
   for (const record of records) {
-    for (const part of [record.causalContext, engine.causalContextOf(engine.read(record.path), record.path)])
-      if (part !== null) causalContext.addAll(part);
+    const stored = engine.causalContextOf(engine.read(record.path), record.path);
+    for (const part of [record.causalContext, record.causes, stored]) if (part) causalContext.addAll(part);
   }
   causalContext.removeAll(engine.clock);
   if (causalContext.intervalCount <= CAUSAL_CONTEXT_INTERVALS_FREE) return;

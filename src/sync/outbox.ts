@@ -127,8 +127,8 @@ export class Outbox {
       if (!peer.has(entry.actor, entry.n)) entries = pushed(entries, entry);
       else if (entry.kind === 'live') entries.push(omitted(entry));
     }
-    if (row.isPartial) return { path, entries, causalContext: null, isPartial: true };
-    return { path, entries, causalContext: this.#core.engine.causalContextOf(row, path) };
+    const causalContext = this.#core.engine.causalContextOf(row, path);
+    return row.isPartial ? { path, entries, causalContext, isPartial: true } : { path, entries, causalContext };
   }
 
   /** ⚑ one-instant: call this in the same synchronous step in which the records were read. */

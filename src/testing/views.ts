@@ -7,9 +7,7 @@
  * loading or has abandoned a cause, the events of the node itself, and causes outside a leaf's prefixes.
  *
  * Limitations: nothing is checked after a disk has lost events, after a node was cloned or has forged a record, or
- * after a token has changed. An addition to a split counter may be shown before its causes, because it is relayed
- * without its writer's clock (docs/reference/CONSISTENCY.md). It must still be shown when it is the cause of something
- * else.
+ * after a token has changed.
  */
 import { Clock } from '../../crdts/clock.ts';
 import type { Dot } from '../../crdts/dot.ts';
@@ -106,13 +104,12 @@ export class Views {
     /** Images that a local write has edited. Their dots are stand-ins. */
     const edited = new Set<Path>();
     for (const [path, entries] of view.scan(KEYS.start, KEYS.end)) {
-      const isSplit = path.endsWith('c') && engine.read(path).head !== undefined;
       for (const { actor, n } of entries) {
         if (actor === NOBODY) edited.add(path);
         const id = dotId(actor, n);
         shown.add(id);
         const causes = this.#causes.get(id);
-        if (causes !== undefined && causes.node !== node && !isSplit) clocks.add(causes.clock);
+        if (causes !== undefined && causes.node !== node) clocks.add(causes.clock);
       }
     }
     for (const clock of clocks) needed.addAll(clock);

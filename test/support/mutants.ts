@@ -75,8 +75,8 @@ export const MUTANTS: readonly Mutant[] = [
     patches: [
       patch(
         'src/sync/outbox.ts',
-        'causalContext: this.#core.engine.causalContextOf(row, path) };',
-        'causalContext: null };',
+        'const causalContext = this.#core.engine.causalContextOf(row, path);',
+        'const causalContext = null;',
       ),
     ],
   },

@@ -7,6 +7,7 @@ import { MemoryStore } from '../../crdts/memory.ts';
 import { keyPrefix, PATH_BYTES_MAX, typed } from '../../crdts/path.ts';
 import { type Entry, readRecords, type SentRecord, writeRecords } from '../../crdts/record.ts';
 import type { Key, RangeOptions } from '../../crdts/store.ts';
+import { CauseWait } from '../../src/live/cause-wait.ts';
 import { decodeFrame, encodeMessage } from '../../src/protocol/codec.ts';
 import { Replica } from '../../src/replica/replica.ts';
 import { simulate } from '../../src/testing/simulate.ts';
@@ -148,6 +149,36 @@ describe('a large counter', () => {
     expect(values()).toEqual([202, 202, 202]);
     expect(sentTo(world, 'b').some(({ isPartial }) => isPartial)).toBe(false);
     expect(sentTo(world, 'leaf').at(-1)).toMatchObject({ isPartial: true, entries: { length: 1 } });
+  });
+
+  it('makes every replica that an addition is relayed to wait for the rest of its batch', () => {
+    const { world, a, b, leaf, link, values } = cluster(200);
+    const reader = world.node('reader', { role: 'leaf' });
+    world.connect(reader, b);
+    world.run(1_000);
+    const mayShow = (): boolean[] =>
+      [a, b, reader].map(({ replica }) => new CauseWait().mayShow(replica.engine, false, false, world.monoMs));
+    // The large value needs a message of its own, and the connection breaks before that.
+    let isBroken = false;
+    world.tap = ({ from, bytes, message }) => {
+      if (from !== 'leaf') return bytes;
+      if (isBroken) return null;
+      isBroken = message?.type === 'records';
+      return bytes;
+    };
+    add(leaf);
+    leaf.data.register('receipt').set(new Uint8Array(100_000));
+    world.settle();
+    world.cut(link);
+    world.tap = ({ bytes }) => bytes;
+    world.run(1_000);
+    expect([...values(), reader.data.counter('visits').get()]).toEqual([201, 201, 201, 201]);
+    expect(sentTo(world, 'reader').at(-1)).toMatchObject({ isPartial: true });
+    expect(mayShow()).toEqual([false, false, false]);
+    world.connect(leaf, a);
+    world.run(1_000);
+    expect(reader.data.register('receipt').get()).toHaveLength(100_000);
+    expect(mayShow()).toEqual([true, true, true]);
   });
 
   it('holds every invariant when counters are split from the first chain', () => {

@@ -151,7 +151,7 @@ export class LinkGate implements Gate {
         dots.add(entry.actor, entry.n);
         if (entry.time >= (event?.time ?? 0)) event = entry;
       }
-      this.#held.push({ record, message, ahead: isPartial ? NOTHING : ahead, covered, event });
+      this.#held.push({ record, message, ahead, covered, event });
       message.heldCount++;
     }
     this.#messages.push(message);
@@ -264,11 +264,17 @@ export class LinkGate implements Gate {
     const { intake } = this.#parts;
     intake.arriving(all.map(({ record }) => record));
     const changes = new Map<Path, Change>();
-    const batch = all.filter(({ record: { path, entries }, ahead, covered }) => {
+    const batch = all.filter(({ record: { path, entries, isPartial }, ahead, covered }) => {
       const row = engine.read(path);
       const earlier = changes.get(path);
       const seen = earlier?.after ?? row.entries;
-      const after = join(seen, entries, engine.clock, engine.coverage(row, path), either(ahead, covered));
+      const after = join(
+        seen,
+        entries,
+        engine.clock,
+        engine.coverage(row, path),
+        isPartial ? covered : either(ahead, covered),
+      );
       const before = earlier?.before ?? seen;
       if (after !== seen) changes.set(path, { path, before, after, added: except(after, before) });
       // A record that changes nothing must not leave causal context, which would remove values that arrive later.
