@@ -20,7 +20,7 @@
  *     i, d                    the dot index (dot-index.ts)
  *     g dot → ""              tombstones
  *     x expiry path → ""      records with a time to live
- *     e path → ""             rows without dots, kept only for their causal context, and split counters with a large one
+ *     e path → ""             rows whose causal context must be found again (`pathsKeptForContext`)
  *     s number → clock        shared causal contexts (shared-contexts.ts)
  *     c…                      the clock
  *     f…                      the GC watermarks: per actor, the highest dot whose tombstone may have been dropped
@@ -72,6 +72,8 @@ export interface EngineObserver {
   watermarkRaised?(actor: Actor, n: number): void;
   /** The record at `path` is corrupt on disk. Its remains must not be used. */
   corrupt?(path: Path): void;
+  /** Whether dots may be removed without their tombstones. Such rows are then listed by `pathsKeptForContext`. */
+  isJoining?(): boolean;
 }
 
 /** Sorts after every path, since paths start with `SYSTEM` or a text tag. */
@@ -532,6 +534,14 @@ export class Engine extends Records {
     this.prune();
   }
 
+  /**
+   * Returns the paths of rows whose causal context is tracked until it is pruned: rows without dots, split counters with a
+   * large context, and rows that lost a dot while the replica was joining.
+   */
+  pathsKeptForContext(): Path[] {
+    return Array.from(this.#empty.range('', KEYS_END), ([path]) => path);
+  }
+
   /** Drops the causal contexts that the clock contains, and the rows that were kept only for them. */
   prune(): void {
     this.#earlier.prune(this.clock);
@@ -549,7 +559,7 @@ export class Engine extends Records {
     let keptCount = 0;
     for (const [path] of page) {
       const row = this.readOf(path, []);
-      if (row.entries.length === 0 && this.#unpruned(row.causalContext) !== null) {
+      if (this.#unpruned(row.causalContext) !== null) {
         keptCount++;
         continue;
       }
@@ -741,6 +751,8 @@ export class Engine extends Records {
     let after = isPruned ? { entries: next.entries, causalContext: null } : next;
     if (after.causalContext instanceof Clock && after.causalContext.isLarge)
       after = { entries: after.entries, causalContext: this.#share(after.causalContext) };
+    const isTracked = after.causalContext !== null && before !== EMPTY_ROW && this.#observer.isJoining?.() === true;
+    if (isTracked && without(before.entries, after.entries).length > 0) this.#notePrunable(path);
     super.write(path, before, after);
     if (after.causalContext instanceof Clock) this.#uncover(after.causalContext);
     const isLarge = before.head !== undefined || before instanceof UnsplitRow;

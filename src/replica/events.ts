@@ -14,6 +14,7 @@ import { type Path, SYSTEM } from '../../crdts/path.ts';
 import type { Row, SentRecord } from '../../crdts/record.ts';
 import { wallMsOf } from '../../crdts/timestamp.ts';
 import type { Hello } from '../protocol/messages.ts';
+import { isJoining } from '../sync/joining-round.ts';
 import type { Link } from '../sync/link.ts';
 import type { Intake } from '../sync/receiver.ts';
 import type { ComponentEvents, Components } from './components.ts';
@@ -88,6 +89,10 @@ export class Events implements ComponentEvents {
     const { batches, links, reach } = this.#parts;
     batches.isDirty = true;
     if (reach.speaksFor(actor)) links.watermarkRaised(actor, n);
+  }
+
+  isJoining(): boolean {
+    return isJoining(this.#parts.core);
   }
 
   corrupt(path: Path): void {

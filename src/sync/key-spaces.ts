@@ -13,7 +13,7 @@ export const KEY_SPACES: Readonly<Record<string, string>> = {
   d: 'the dot index, ungrouped entries',
   g: 'tombstones',
   x: 'expiry times',
-  e: 'rows without dots',
+  e: 'rows whose causal context is tracked',
   s: 'shared causal contexts',
   u: 'the union of all causal contexts',
   h: "a leaf's state: the keys that it should hold, and its writes that no member has",

@@ -25,6 +25,7 @@ import type { Path } from '../../crdts/path.ts';
 import { EMPTY_ROW, type Row, type SentRecord } from '../../crdts/record.ts';
 import type { Answers } from './answers.ts';
 import { type Assignment, type Core, jittered } from './core.ts';
+import { canCatchUp, mayLackDelete } from './joining-round.ts';
 import type { Link } from './link.ts';
 import { Outbox } from './outbox.ts';
 import { beginRound, type Round } from './round.ts';
@@ -58,6 +59,8 @@ export class Sender {
   #isAnswering = false;
   readonly #pending = new Set<Path>();
   #round: Round | null = null;
+  /** ⚑ joining-round: paths to send before the running round goes on. */
+  #removals: Path[] = [];
   /** When the next round is due. Infinite if the peer is not known to lack anything. */
   #roundMs: number;
   #changedMax = CHANGED_PATHS;
@@ -132,7 +135,8 @@ export class Sender {
     this.#push(now);
     if (this.#isPromptDue) this.#beginPromptly(now);
     if (this.#round === null && now.monoMs >= this.#roundMs) this.#begin(now);
-    const phase = this.#round?.advance(now);
+    this.#sendRemovals(now);
+    const phase = this.#removals.length > 0 ? 'walking' : this.#round?.advance(now);
     if (phase !== 'walking') this.#isRoundKept = true;
     if (phase === 'overrun') this.#beginAgain(now);
     if (phase === 'withheld') this.#withhold();
@@ -220,9 +224,25 @@ export class Sender {
     this.#roundMs = Number.POSITIVE_INFINITY;
     if (!this.#isMissingSomething()) return this.rest();
     if (core.space?.postponesRound(this.#link.info?.node)) return this.learned(now);
+    const mayLack = mayLackDelete(core, this.#link);
+    if (mayLack && canCatchUp(core)) return this.learned(now);
+    this.#removals = mayLack ? core.engine.pathsKeptForContext().filter((path) => this.#link.wants(path)) : [];
     const target = this.#link.peer.behind.minus(this.#walked);
     this.#isRoundKept = target.dotCount > PROMPT_DOTS_MAX;
     this.#round = beginRound(core, { link: this.#link, outbox: this.#outbox }, target, this.#changedMax, now);
+  }
+
+  #sendRemovals({ monoMs }: Now): void {
+    while (this.#removals.length > 0 && this.#outbox.hasRoom) {
+      const records: SentRecord[] = [];
+      for (let bytes = 0; bytes < this.#link.queue.recordsBytes && this.#removals.length > 0; ) {
+        const path = this.#removals.pop() as Path;
+        const record = this.#outbox.recordOf(path, this.#core.engine.read(path));
+        bytes += sizeOf(record);
+        records.push(record);
+      }
+      this.#outbox.sendRecords(records, monoMs);
+    }
   }
 
   #beginAgain(now: Now): void {
