@@ -53,6 +53,7 @@ function calm(world: World): void {
     Object.assign(member.machine, { commitMs: 2, isDiskHeld: false });
     member.start();
   }
+  for (const node of world.stranded) members[0]?.setStatus(node, 'removed');
   // Members that did not know of each other's plans may all be draining.
   const required = copies === 'all' ? 1 : copies;
   for (const member of members)

@@ -7,7 +7,7 @@ import { hex, type Outcome } from '../../protocol/terms.ts';
 import { type Level, majorityOf } from '../../quorum/levels.ts';
 import { checkedBytes } from '../../spaces/checked.ts';
 import type { SpacesLimits } from '../../spaces/contract.ts';
-import { isServing, stateOf } from '../../spaces/holder-list.ts';
+import { isServing, mergeLists, stateOf } from '../../spaces/holder-list.ts';
 import { keyOfSlot, LISTS } from '../../spaces/keys.ts';
 import type { Loan } from '../../spaces/quorum-reads.ts';
 import { Timeline } from '../agreement/timeline.ts';
@@ -58,6 +58,9 @@ export class World implements Platform {
   traffic: Map<string, { count: number; bytes: number }> | null = null;
   readonly #seed: number;
   readonly #removed = new Set<string>();
+  readonly #left = new Set<string>();
+  /** The members that have left, and whose release of a slot was lost with a disk. An operator must remove them. */
+  readonly stranded = new Set<string>();
   #generatorCount = 0;
   #memberCount = 0;
 
@@ -190,6 +193,14 @@ export class World implements Platform {
     member.halt(false);
     this.doQuorumsOverlap = false;
     this.#replaceDisk(member, () => new Disk(backup));
+    this.#noteStranded();
+  }
+
+  #noteStranded(): void {
+    for (let slot = 0; slot < this.slotCount; slot++) {
+      const list = this.members.map((member) => this.listOn(member, slot)).reduce(mergeLists, []);
+      for (const node of this.#left) if (stateOf(list, node) !== 'released') this.stranded.add(node);
+    }
   }
 
   /** `replace` returns null if the disk is lost. */
@@ -214,6 +225,7 @@ export class World implements Platform {
     member.halt(false);
     this.#replaceDisk(member, () => null);
     this.members.splice(this.members.indexOf(member), 1);
+    this.#noteStranded();
     at.setStatus(member.node, 'removed');
   }
 
@@ -281,6 +293,7 @@ export class World implements Platform {
     this.timeline.note(`${member.name} has left`);
     this.timeline.count('members that left');
     member.setStatus(member.node, 'left');
+    this.#left.add(member.node);
     witness.hear(member);
     member.halt(false);
     this.members.splice(this.members.indexOf(member), 1);
