@@ -64,6 +64,8 @@ export function codesOf({ needs, body, path, codes = [] }: Route): string[] {
   const all = [
     ...COMMON_CODES,
     ...codes,
+    // A member that has not caught up with its cluster cannot give these answers yet.
+    ...(codes.includes('SpacesOff') || codes.includes('MemberUnknown') ? ['NotReady'] : []),
     ...(needs === 'nobody' ? [] : ADMISSION_CODES),
     ...(body === undefined ? [] : BODY_CODES),
     // A path with an empty parameter matches no route.

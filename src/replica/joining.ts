@@ -146,8 +146,8 @@ export class ClusterState {
   // ---------------------------------------------------------------- removing
 
   /**
-   * Removes a node permanently, at an operator's request. Throws `MemberUnknown`, `RemoveSelf`, or `MemberAlive` if the
-   * node is connected and `isForced` is false.
+   * Removes a node permanently, at an operator's request. Throws `MemberUnknown`, `NotReady`, `RemoveSelf`, or `MemberAlive`
+   * if the node is connected and `isForced` is false.
    */
   remove(node: string, isForced: boolean, now: Now): void {
     const identity = this.#identity;
@@ -160,6 +160,8 @@ export class ClusterState {
         },
       );
     const entry = identity.nodes().get(node)?.entry;
+    if (entry === undefined && this.isBehind && !this.isAlone)
+      throw new HearsayError('NotReady', 'This node has not caught up with its cluster. Retry.', { node });
     if (entry === undefined)
       throw new HearsayError('MemberUnknown', `Unknown node ${node}. The status lists the known nodes.`, { node });
     if (entry.status === 'removed') return;

@@ -44,6 +44,8 @@ export class RunningSpaces {
   readonly #suspects = new Set<string>();
   readonly #early: (readonly [LinkId, Uint8Array])[] = [];
   #earlyBytes = 0;
+  /** A member has said that spaces are enabled. Its link may close before the settings arrive. */
+  #wasAnnounced = false;
   #starting: Promise<Driver> | undefined;
   readonly watches = new Set<NameWatch>();
   readonly #calls = new Waiters<symbol, readonly [HearsayError | null, unknown]>();
@@ -57,6 +59,7 @@ export class RunningSpaces {
     this.lanes = new Lanes(node, LANE, {
       opened: (link, peer) => {
         this.#peers.set(link, peer);
+        this.#wasAnnounced ||= !this.isInformed;
         this.driver?.run((machine, at) => machine.opened(link, peer, at));
       },
       received: (link, bytes) => {
@@ -162,19 +165,29 @@ export class RunningSpaces {
     if (this.#node.state !== 'open') throw this.#node.failure ?? closedError();
   }
 
-  /** Throws `SpacesOff`, `StorageClosed`, or the store's failure. */
+  /** Throws `SpacesOff`, `NotReady`, `StorageClosed`, or the store's failure. */
   on(): Driver {
     this.checkOpen();
+    if (this.#isUnsure) throw new HearsayError('NotReady', UNSURE);
     this.driver?.machine.checkOn();
     if (this.driver !== undefined) return this.driver;
     throw new HearsayError('SpacesOff', 'Spaces are not enabled in this cluster. Run "hearsay spaces enable" once.');
   }
 
-  /** Like `on`, but first waits for the settings if a connected member has announced them. */
+  /** Like `on`, but first waits until this member knows whether spaces are enabled. */
   async whenOn({ timeoutMs = QUORUM_TIMEOUT_MS, signal }: SpacesWait): Promise<Driver> {
     signal?.throwIfAborted();
-    if (!this.isInformed) await this.until(() => this.isInformed, { timeoutMs, signal });
+    if (this.#isUnsure) await this.until(() => !this.#isUnsure, { timeoutMs, signal });
     return this.on();
+  }
+
+  /** Whether spaces may be enabled although this member has no settings: it is joining, or was told of them. */
+  get #isUnsure(): boolean {
+    if (this.copies !== null) return false;
+    const { identity } = this.#node.subject();
+    const isJoining =
+      this.#node.quorum.memberCount === null || (identity.isKnown && identity.self.status === 'joining');
+    return isJoining || this.#wasAnnounced || !this.isInformed;
   }
 
   /** False while a connected member has said in its hello that spaces are enabled, and the settings have not arrived. */
@@ -232,5 +245,8 @@ export class RunningSpaces {
     return result as Result;
   }
 }
+
+const UNSURE =
+  'This member has not learned from its cluster yet whether spaces are enabled. Retry, or check status().peers.';
 
 const closedError = (): HearsayError => new HearsayError('StorageClosed', 'The store is closed. Open it again.');
