@@ -32,6 +32,7 @@ export type HolderState = (typeof HOLDER_STATES)[number];
 /** What one member has declared about one slot. */
 export interface HolderEntry {
   readonly node: string;
+  /** 0 if the member that enabled spaces has made the entry on this one's behalf. */
   readonly version: number;
   readonly state: HolderState;
   /** The holders that this member knows to be removed from the cluster, sorted. */
@@ -103,6 +104,8 @@ export interface Answer {
   /** For `ask-rows`: the sender has compared the slot with another holder since it started. */
   readonly isVerified: boolean;
   readonly rows: readonly RowDigest[];
+  /** For `propose`: the slots in which the sender has restored rows. It is left out if there are none. */
+  readonly slots?: readonly number[] | undefined;
 }
 
 export type ControlMessage =
@@ -191,7 +194,8 @@ function writeFields(message: SpacesMessage): void {
     case 'answer':
       writer.byte(Number(message.isAccepted));
       writer.byte(Number(message.isVerified));
-      return writeRows(message.rows);
+      writeRows(message.rows);
+      return message.slots && writeAll(writer, message.slots, (slot) => writer.varint(slot));
     default:
       return unreachable(message);
   }
@@ -246,6 +250,7 @@ export function decodeSpacesMessage(bytes: Uint8Array): SpacesMessage | null {
         isAccepted: reader.byte() === 1,
         isVerified: reader.byte() === 1,
         rows: readRows(reader),
+        ...(!reader.done && { slots: readAll(reader, SLOTS, () => readSlot(reader)) }),
       };
     default:
       return unreachable(type);

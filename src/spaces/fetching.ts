@@ -4,6 +4,8 @@
  *
  * A slot is fetched from one holder at a time, so the next one finds most rows equal. A fetch counts only under the
  * holder list that it began with.
+ *
+ * A pending holder that has brought rows of its own (`Slot.bringsRows`) then gives an owner the spaces that it lacks.
  */
 import { isSpaceName } from '../cluster/space-name.ts';
 import { type Answer, type HolderList, type Question, type RowDigest, ROWS_MAX } from '../protocol/spaces.ts';
@@ -29,8 +31,13 @@ interface Pull {
   /** Every page came from a holder that had verified the slot, and every space was synced. */
   isVerified: boolean;
   isWhole: boolean;
-  readonly todo: RowDigest[];
+  /** The spaces to sync, each with the peer's digest, or with null if the peer lacks it. */
+  readonly todo: { readonly name: string; readonly digest: bigint | null }[];
   readonly syncing: Set<Copy>;
+  /** The names that the peer has listed. Null if this member has nothing to give it. */
+  readonly theirs: Set<string> | null;
+  /** All pages are fetched, and `todo` and `syncing` have the spaces that the peer lacks. */
+  isGiving: boolean;
 }
 
 export interface FetchingParts extends CopiesParts {
@@ -80,7 +87,7 @@ export class Fetching {
   }
 
   #begin(slot: Slot, node: string): void {
-    const { lists, peers, ended } = this.#parts;
+    const { lists, owners, peers, ended } = this.#parts;
     const peer = peers.to(node);
     if (peer === undefined || !lists.isListed(slot) || !lists.isListed(slot, node)) return ended(slot, false);
     const pull = {
@@ -93,6 +100,8 @@ export class Fetching {
       isWhole: true,
       todo: [],
       syncing: new Set<Copy>(),
+      theirs: slot.bringsRows === true && owners.of(slot.number).includes(node) ? new Set<string>() : null,
+      isGiving: false,
     };
     this.#pulls.set(slot, pull);
     this.#ask(pull, '');
@@ -114,6 +123,7 @@ export class Fetching {
     pull.after = rows.length < ROWS_MAX ? null : (rows.at(-1) as RowDigest).name;
     for (const row of rows) {
       if (!isSpaceName(row.name) || context.slotOf(row.name) !== pull.slot.number) return this.#end(pull, false);
+      pull.theirs?.add(row.name);
       const mine = directory.get(row.name);
       if (row.isDeleted) copies.delete(row.name);
       else if (mine?.isDeleted !== true && mine?.digest !== row.digest) pull.todo.push(row);
@@ -124,8 +134,10 @@ export class Fetching {
   #advance(pull: Pull, mayTransfer: boolean): boolean {
     const { context, copies, directory } = this.#parts;
     const { peer, syncing, todo } = pull;
+    const isSynced = (copy: Copy): boolean =>
+      pull.isGiving ? copy.running.isContainedBy(peer.node) : copy.hasCaughtUpWith(peer.node);
     for (const copy of syncing) {
-      const isDone = copy.isEnded ? directory.get(copy.name)?.isDeleted === true : copy.hasCaughtUpWith(peer.node);
+      const isDone = copy.isEnded ? directory.get(copy.name)?.isDeleted === true : isSynced(copy);
       if (isDone || copy.isEnded || context.now.monoMs >= copy.movedMs + context.limits.stallMs) {
         pull.isWhole &&= isDone;
         syncing.delete(copy);
@@ -133,7 +145,7 @@ export class Fetching {
       }
     }
     while (mayTransfer && copies.mayHold && syncing.size < SPACES_MAX && todo.length > 0) {
-      const { name, digest } = todo.pop() as RowDigest;
+      const { name, digest } = todo.pop() as Pull['todo'][number];
       const mine = directory.get(name);
       if (mine?.isDeleted === true || mine?.digest === digest) continue;
       const copy = copies.hold(name, 'differs');
@@ -147,16 +159,28 @@ export class Fetching {
     for (const copy of syncing) copy.connect(peer.node, 'pull');
     if (syncing.size > 0) return true;
     if (todo.length > 0 || pull.isAsking) return false;
-    if (pull.after === null) this.#end(pull, pull.isWhole);
-    else this.#ask(pull, pull.after);
+    if (pull.after !== null) this.#ask(pull, pull.after);
+    else if (pull.theirs === null || pull.isGiving) this.#end(pull, pull.isWhole);
+    else {
+      this.#beginGiving(pull, pull.theirs);
+      return this.#advance(pull, mayTransfer);
+    }
     return false;
   }
 
-  #end({ slot, peer, syncing, isVerified }: Pull, isWhole: boolean): void {
+  #beginGiving(pull: Pull, theirs: ReadonlySet<string>): void {
+    pull.isGiving = true;
+    const pageAfter = (after: string): RowDigest[] => this.#parts.directory.page(pull.slot.number, after, ROWS_MAX);
+    for (let page = pageAfter(''); page.length > 0; page = pageAfter((page.at(-1) as RowDigest).name))
+      for (const { name } of page) if (!theirs.has(name)) pull.todo.push({ name, digest: null });
+  }
+
+  #end({ slot, peer, syncing, isVerified, isGiving }: Pull, isWhole: boolean): void {
     this.#pulls.delete(slot);
     for (const copy of syncing) this.#parts.copies.letGo(copy);
     if (isWhole) this.#parts.lists.compared(slot, peer.node);
     if (isWhole && isVerified) slot.fetched.add(peer.node);
+    if (isWhole && isGiving) slot.given.add(peer.node);
     this.#parts.ended(slot, isWhole && isVerified);
   }
 

@@ -4,6 +4,7 @@
  *     it is an owner      released ──▶ pending ──has fetched the slot from a read quorum──▶ ready ◀── draining
  *     it is not an owner  ready ──▶ draining ──N other ready holders have the same list──▶ released ◀── pending
  *
+ * A pending holder that had rows of its own, as after a restore, also gives them to the other owners before it is ready.
  * Releasing moves no data. The slot's spaces become guest copies, and guests.ts erases those later.
  * A member that is down keeps its slots. Only leaving, removal and joining change the owners.
  */
@@ -94,6 +95,7 @@ export class HandOver {
       .map(({ node }) => node);
     const hasNews = state !== 'released' && noted.some((node) => !own?.noted.includes(node));
     const next = hasNews ? state : this.#nextState(slot, quorums, state);
+    slot.bringsRows = next === 'pending' ? this.#bringsRows(slot) : undefined;
     if (next === state && !hasNews) return;
     if (next === 'released') slot.doubt();
     else if (state === 'pending' && next === 'ready') slot.isVerified = true;
@@ -105,8 +107,12 @@ export class HandOver {
     if (owners.of(slot.number).includes(context.node)) {
       if (state !== 'pending') return state === 'released' ? 'pending' : 'ready';
       // ⚑ catch-up: a read quorum has every acknowledged write. One holder may not.
-      if (quorums.isRead('quorum', new Set([context.node, ...slot.fetched]))) return 'ready';
-      this.#catchUp(slot, quorums);
+      const hasAll = quorums.isRead('quorum', new Set([context.node, ...slot.fetched]));
+      const sources = hasAll
+        ? this.#lacking(slot, quorums)
+        : [...quorums.listed].filter((node) => !slot.fetched.has(node));
+      if (hasAll && sources.length === 0) return 'ready';
+      this.#catchUp(slot, quorums, sources);
       return state;
     }
     // ⚑ drain-first: two ready holders could otherwise each count the other, and both release.
@@ -117,14 +123,27 @@ export class HandOver {
     return state;
   }
 
-  #catchUp(slot: Slot, { listed, serving }: Quorums): void {
+  #bringsRows(slot: Slot): boolean {
+    return slot.bringsRows ?? this.#parts.directory.counts[slot.number] !== 0;
+  }
+
+  /** The reachable owners that may lack rows that this member has brought. A settled slot would read as empty there. */
+  #lacking(slot: Slot, { listed }: Quorums): string[] {
+    const { owners, peers } = this.#parts;
+    if (!this.#bringsRows(slot)) return [];
+    return owners
+      .of(slot.number)
+      .filter((node) => listed.has(node) && peers.isReachable(node) && !slot.given.has(node));
+  }
+
+  #catchUp(slot: Slot, { serving }: Quorums, sources: readonly string[]): void {
     const { fetching, peers } = this.#parts;
     this.#waiting.add(slot);
     if (fetching.isFetching(slot)) return;
     const tried = this.#tried.get(slot) ?? new Set<string>();
     const rank = (node: string): number => 2 * Number(peers.suspects.has(node)) + Number(!serving.has(node));
-    const [source] = [...listed]
-      .filter((node) => !slot.fetched.has(node) && !tried.has(node) && peers.to(node) !== undefined)
+    const [source] = sources
+      .filter((node) => !tried.has(node) && peers.to(node) !== undefined)
       .toSorted((a, b) => rank(a) - rank(b));
     if (source === undefined) return void this.#tried.delete(slot);
     this.#tried.set(slot, tried.add(source));

@@ -42,6 +42,13 @@ export class Slot {
   readonly confirmed = new Set<string>();
   /** The holders from which this member has fetched the whole slot under this list. */
   readonly fetched = new Set<string>();
+  /**
+   * Whether this member had rows in the slot when it began to catch up, as after a restore. Undefined unless it is
+   * catching up.
+   */
+  bringsRows: boolean | undefined;
+  /** The owners that have been given those rows under this list. */
+  readonly given = new Set<string>();
   /** The serving holders with which this member has compared the slot since it started. */
   readonly compared = new Set<string>();
   /** See `Lists.isVerified`. */
@@ -153,7 +160,8 @@ export class Lists {
     const merged = mergeLists(slot.list, list);
     const own = entryOf(merged, this.#context.node);
     if (merged.length > ENTRIES_MAX) return false;
-    if (own !== undefined && own !== entryOf(slot.list, own.node)) this.#refute(slot, merged, own);
+    // An entry of version 0 was made by the member that enabled spaces.
+    if (own !== undefined && own.version > 0 && own !== entryOf(slot.list, own.node)) this.#refute(slot, merged, own);
     else if (merged !== slot.list) this.#set(slot, merged);
     if (!isSameList(slot.list, list)) {
       if (this.#exchanged.get(peer)?.get(slot) !== slot.list) this.send(peer, slot);
@@ -193,6 +201,7 @@ export class Lists {
     slot.isSettled = false;
     slot.confirmed.clear();
     slot.fetched.clear();
+    slot.given.clear();
     this.#parts.changed(slot);
     context.afterDurable(() => {
       if (slot.list !== list) return;

@@ -1,8 +1,16 @@
 /** The operations that ask other members: enabling spaces, listing them, and deleting one. */
 import { HearsayError } from '../../crdts/error.ts';
-import { type Answer, type CopyCount, type Question, type RowDigest, ROWS_MAX } from '../protocol/spaces.ts';
+import {
+  type Answer,
+  type CopyCount,
+  type HolderList,
+  type Question,
+  type RowDigest,
+  ROWS_MAX,
+} from '../protocol/spaces.ts';
 import type { Done } from './contract.ts';
 import type { Copies, CopiesParts } from './copies.ts';
+import { mergeLists } from './holder-list.ts';
 import { keyOfName } from './keys.ts';
 import type { Peer } from './peer.ts';
 import { ACCEPTED, REFUSED } from './peers.ts';
@@ -55,7 +63,7 @@ export class Operations {
 
   /** Every member must agree, so that two members cannot both write the first holder lists. */
   enable(copies: CopyCount, done: Done): void {
-    const { context, lists, owners, peers } = this.#parts;
+    const { context, owners, peers } = this.#parts;
     if (owners.copies !== null) return this.#confirm(copies, done);
     const others = owners.members.filter((node) => node !== context.node);
     const missing = others.filter((node) => peers.to(node) === undefined);
@@ -73,10 +81,26 @@ export class Operations {
         }
         // A member that knew only of itself and this one would declare itself a holder of every slot.
         owners.merge({ copies, participants: others.map((node) => ({ node, version: 0, isDraining: false })) });
-        for (const slot of lists.slots) lists.declare(slot, { state: 'ready', noted: [] });
+        this.#found(answers);
         context.afterDurable(() => done(null));
       },
     );
+  }
+
+  /**
+   * Writes the first holder lists. A slot in which other members have restored rows starts with those members and this
+   * one as pending holders. It then has no serving holder until one has fetched from all of them.
+   */
+  #found(answers: ReadonlyMap<string, Answer>): void {
+    const { lists } = this.#parts;
+    const restored = new Map<number, HolderList>();
+    for (const [node, { slots = [] }] of answers)
+      for (const slot of slots)
+        restored.set(slot, mergeLists(restored.get(slot) ?? [], [{ node, version: 0, state: 'pending', noted: [] }]));
+    for (const slot of lists.slots) {
+      const others = restored.get(slot.number);
+      lists.declare(slot, { state: others ? 'pending' : 'ready', noted: [] }, mergeLists(slot.list, others ?? []));
+    }
   }
 
   #confirm(wanted: CopyCount, done: Done): void {
@@ -94,7 +118,10 @@ export class Operations {
   }
 
   proposed(peer: Peer, { id }: Question): void {
-    peer.say({ ...(this.#parts.owners.copies === null && this.#promise(peer.node) ? ACCEPTED : REFUSED), id });
+    const { directory, lists, owners } = this.#parts;
+    if (owners.copies !== null || !this.#promise(peer.node)) return peer.say({ ...REFUSED, id });
+    const slots = lists.slots.map(({ number }) => number).filter((number) => directory.counts[number] !== 0);
+    peer.say({ ...ACCEPTED, id, ...(slots.length > 0 && { slots }) });
   }
 
   // ---------------------------------------------------------------- listing

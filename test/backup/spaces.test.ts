@@ -132,6 +132,7 @@ test('[BACKUP] a leaf of a space is restored as a leaf of that space', async () 
 
 describe('[BACKUP] of the cluster', () => {
   const NAMES = Array.from({ length: 12 }, (_, i) => `team:${i}`);
+  const upCountOf = (store: Store): number => store.status().members.filter(({ status }) => status === 'up').length;
 
   test('leaves no guest copies behind, and its parts form one cluster in which nothing deleted returns', async () => {
     const [m0, m1, m2] = (await openCluster(3, { copies: 1 })) as [Store, Store, Store];
@@ -168,9 +169,7 @@ describe('[BACKUP] of the cluster', () => {
     const first = await openMember({ dir: dirs[0], alone: true });
     for (const node of old) await first.remove(node);
     const stores = [first, await openMember({ dir: dirs[1] }, [first]), await openMember({ dir: dirs[2] }, [first])];
-    await until(() =>
-      stores.every((store) => store.status().members.filter(({ status }) => status === 'up').length === 3),
-    );
+    await until(() => stores.every((store) => upCountOf(store) === 3));
     await first.spaces.enable({ copies: 2 });
     await allSettled(stores);
     expect((await first.spaces.list()).names).toEqual(NAMES.toSorted());
@@ -178,6 +177,38 @@ describe('[BACKUP] of the cluster', () => {
     await restore({ dir, files: [await saved(first.spaces.backup())] });
     expect(await spacesIn(dir)).toEqual(Object.fromEntries(NAMES.map((name) => [name, { k: name }])));
   });
+
+  test.each([
+    ['before', 3],
+    ['after', 1],
+  ])(
+    'has every space at every holder once it has settled, if the parts join %s spaces are enabled',
+    async (_, early) => {
+      const [old] = (await openCluster(1, { copies: 1 })) as [Store];
+      await Promise.all(NAMES.map((name) => write(old, name, 'k', name)));
+      const [file, lost] = [await saved(old.spaces.backup()), old.status().node];
+      await old.close();
+      const stores: Store[] = [];
+      for (const part of [1, 2, 3]) {
+        const dir = temporaryDir();
+        await restore({ dir, files: [file], part: [part, 3] });
+        // Periodic comparisons must not be what delivers the spaces.
+        const limits = { compareMs: 5_000 };
+        stores.push(await openMember({ dir, limits, ...(part === 1 && { alone: true }) }, stores));
+        const [first] = stores as [Store];
+        if (part === 1) await first.remove(lost);
+        await until(() => stores.every((store) => upCountOf(store) === part));
+        if (part === early) await first.spaces.enable({ copies: 3 });
+      }
+      await Promise.all(stores.map((store) => store.spaces.settled()));
+      const storedCounts = stores.map((store) => store.spaces.placement().local.stored);
+      expect(storedCounts).toEqual([12, 12, 12]);
+      for (const store of stores) {
+        const client = new Client(`http://127.0.0.1:${store.port}`);
+        expect(await Promise.all(NAMES.map((name) => client.space(name).register('k').get()))).toEqual(NAMES);
+      }
+    },
+  );
 });
 
 describe('[STORAGE] corrupt spaces', () => {

@@ -34,6 +34,22 @@ test('only one of two members that enable spaces at once succeeds', { timeout },
   await passing('two-founders', runs(4));
 });
 
+test('no holder serves a slot without the restored copies that members had when spaces were enabled', {
+  timeout,
+}, async () => {
+  await passing('restored-part', runs(6));
+});
+
+test('a restored member that joins as an owner gives its copies to the other owners', { timeout }, async () => {
+  await passing('restored-owner', runs(2));
+});
+
+test('a slot whose leaver is listed again after a rollback moves on once the leaver is removed', {
+  timeout,
+}, async () => {
+  await passing('forgotten-leaver', 1);
+});
+
 test('a seed gives the same run each time', async () => {
   expect(await passing('hints', 1)).toEqual(await passing('hints', 1));
 });

@@ -9,7 +9,9 @@ import { ownersOf } from '../../cluster/placement.ts';
 import { ROWS_MAX } from '../../protocol/spaces.ts';
 import { hex } from '../../protocol/terms.ts';
 import { stateOf } from '../../spaces/holder-list.ts';
+import { LISTS, SETTINGS } from '../../spaces/keys.ts';
 import type { NamesPage } from '../../spaces/operations.ts';
+import type { Backup } from '../disk.ts';
 import { failure } from '../failure.ts';
 import { cheapHash } from '../random.ts';
 import type { Operation } from './copy.ts';
@@ -404,6 +406,58 @@ async function readingGuest(world: World): Promise<void> {
   for (const { release } of opened) release();
 }
 
+/** The only member that knew of a leaver's release is rolled back. The slot moves on once the leaver is removed. */
+async function forgottenLeaver(world: World): Promise<void> {
+  const [a, b] = await begin(world, 1, 2, 2);
+  world.gossipShare = 1;
+  await isWritten(world, b, set, 'quorum');
+  const backup = a.machine.disk.backup();
+  await must('the holder leaves', world.leave(b) && world.until(() => world.members.length === 1, 5_000));
+  world.rollBack(a, backup);
+  await must('the leaver is listed again', world.stranded.has(b.node));
+}
+
+/** Ends a cluster with one write. Returns the write, and a restored disk: it has no settings and no holder lists. */
+async function loseCluster(world: World): Promise<[Write, Backup]> {
+  const [only] = await begin(world, 1, 1);
+  await isWritten(world, only, set, 'quorum');
+  only.halt(false);
+  world.members.pop();
+  world.gossipShare = 1;
+  const kept = [...only.machine.disk.backup()].filter(([key]) => key !== SETTINGS && !key.startsWith(LISTS));
+  return [world.ledgerOf(SPACE).writes[0] as Write, new Map(kept)];
+}
+
+/** Spaces are enabled while one member has a restored copy. No holder serves the slot without it. */
+async function restoredPart(world: World): Promise<void> {
+  const { random } = world;
+  const [write, backup] = await loseCluster(world);
+  world.copies = random.pick([1, 2, 3, 'all'] as const);
+  const count = random.between(3, 5);
+  const restored = random.int(count);
+  for (let index = 0; index < count; index++) world.addMember(undefined, index === restored ? backup : undefined);
+  write.isEverywhere = true;
+  await world.enable();
+  await world.sleep(random.int(STEP_MS));
+  const unlucky = random.pick(world.members);
+  if (random.chance(0.5)) world.crash(unlucky);
+  await world.sleep(STEP_MS);
+}
+
+/** A member with a restored copy joins as an owner. When it is ready, the other owners have the copy. */
+async function restoredOwner(world: World): Promise<void> {
+  const [write, backup] = await loseCluster(world);
+  write.isOnQuorum = false;
+  write.promisedCount = 0;
+  world.copies = world.random.pick([4, 'all'] as const);
+  for (let count = 0; count < 3; count++) world.addMember();
+  await world.enable();
+  await settle(world);
+  await becomes(world, world.addMember(undefined, backup), 'ready');
+  write.isEverywhere = true;
+  world.checkDisks();
+}
+
 const SCRIPTS = {
   'outdated-writer': outdatedWriter,
   'forgetful-witness': forgetfulWitness,
@@ -424,6 +478,9 @@ const SCRIPTS = {
   'stalled-backup': stalledBackup,
   'long-directory': longDirectory,
   'two-founders': twoFounders,
+  'forgotten-leaver': forgottenLeaver,
+  'restored-part': restoredPart,
+  'restored-owner': restoredOwner,
 };
 
 export const SCENARIOS: Readonly<Record<string, (world: World) => Promise<void>>> = Object.fromEntries(
