@@ -93,7 +93,7 @@ describe('messages', () => {
     'ask-rows': { id, ...fence, after: name },
     offer: { id, ...fence, rows },
     'ask-names': { id, prefix: name, after: name },
-    answer: { id, isAccepted: fc.boolean(), isVerified: fc.boolean(), rows },
+    answer: { id, isAccepted: fc.boolean(), isVerified: fc.boolean(), rows, slots: fc.array(slot) },
   };
   const messages = fc.oneof(
     ...Object.entries(fields).map(([type, each]) => fc.record({ type: fc.constant(type), ...each })),
