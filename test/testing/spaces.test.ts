@@ -50,6 +50,14 @@ test('a slot whose leaver is listed again after a rollback moves on once the lea
   await passing('forgotten-leaver', 1);
 });
 
+test.each(['lost-deletion', 'lost-removal'])(
+  'the cluster comes to rest after its only holder is rolled back: %s',
+  { timeout },
+  async (profile) => {
+    await passing(profile, 1);
+  },
+);
+
 test('a seed gives the same run each time', async () => {
   expect(await passing('hints', 1)).toEqual(await passing('hints', 1));
 });

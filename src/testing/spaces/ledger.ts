@@ -101,6 +101,22 @@ export class Ledger {
     }
   }
 
+  /** A disk has lost the deletion of the space, and has `after`. The deletion had erased the other writes there. */
+  lostDeletion(after: Clock): void {
+    this.hasLostDeletion = this.hasLostEvents = true;
+    for (const write of this.writes) if (!isIn(after, write)) write.lostCount++;
+  }
+
+  /**
+   * Whether a copy may have a write without its effect. A disk lost the write and a later removal of its key, and the copy
+   * lacks that removal. The leaf that made the write then has no record to send for it.
+   */
+  isVoid(write: Write, clock: Clock): boolean {
+    if (write.lostCount === 0) return false;
+    const later = this.writes.slice(this.writes.indexOf(write) + 1);
+    return later.some((each) => each.path === write.path && each.isRemoval && each.lostCount > 0 && !isIn(clock, each));
+  }
+
   /** `readCount` serving holders make a quorum read. It is null if reads promise nothing. */
   checkDisks(holdings: readonly Holding[], readCount: number | null, writes: readonly Write[] = this.writes): void {
     if (this.deletion !== null) return;
@@ -144,7 +160,7 @@ export class Ledger {
       const { entries } = engine.read(path);
       const writes = this.writes.filter((write) => write.path === path);
       const known = writes.filter((write) => isIn(clock, write));
-      const removed = new Set(known.flatMap(({ replaces }) => replaces));
+      const removed = new Set(known.flatMap((write) => (this.isVoid(write, clock) ? [] : write.replaces)));
       if (isCounterPath(path)) {
         const total = known.reduce((sum, write) => sum + (removed.has(write) ? 0n : write.amount), 0n);
         if (total !== counterValue(entries) && writes.every((write) => write.lostCount === 0))
@@ -166,12 +182,14 @@ export class History {
   #live = new Set<string>();
   readonly #removed = new Set<string>();
 
-  look(name: string, engine: Engine, { space, paths, writes }: Ledger): void {
+  look(name: string, engine: Engine, ledger: Ledger): void {
+    const { space, paths, writes } = ledger;
     const live = new Set([...paths].flatMap((path) => ofKind(engine.read(path).entries, 'live').map(keyOf)));
     for (const dot of live) if (this.#removed.has(dot)) failure('Back', `${space} ${dot} is on ${name} again.`);
     for (const write of writes) {
       const stays = isIn(engine.clock, write) && write.replaces.find((replaced) => live.has(keyOf(replaced)));
-      if (stays) failure('Back', `${name} has ${stays.label}, and also ${write.label}, which removed it.`);
+      if (stays && !ledger.isVoid(write, engine.clock))
+        failure('Back', `${name} has ${stays.label}, and also ${write.label}, which removed it.`);
     }
     for (const dot of this.#live) if (!live.has(dot)) this.#removed.add(dot);
     this.#live = live;

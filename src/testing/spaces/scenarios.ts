@@ -417,6 +417,31 @@ async function forgottenLeaver(world: World): Promise<void> {
   await must('the leaver is listed again', world.stranded.has(b.node));
 }
 
+/** The only holder is rolled back to before a write and the deletion of its space. Nothing can bring the write back. */
+async function lostDeletion(world: World): Promise<void> {
+  const [a] = await begin(world, 1, 1);
+  const backup = a.machine.disk.backup();
+  await isWritten(world, a, set, 'quorum');
+  world.deleteSpace(a, SPACE);
+  await world.sleep(STEP_MS);
+  world.rollBack(a, backup);
+}
+
+/** The only holder is rolled back to before a leaf's write and its removal. The leaf has neither record any more. */
+async function lostRemoval(world: World): Promise<void> {
+  const [a] = await begin(world, 1, 1);
+  const leaf = world.addLeaf(SPACE);
+  await isWritten(world, a, set, 'quorum');
+  await world.sleep(2 * STEP_MS);
+  const backup = a.machine.disk.backup();
+  leaf.copy.write(set);
+  await world.sleep(2 * STEP_MS);
+  await isWritten(world, a, remove, 'quorum');
+  await world.sleep(2 * STEP_MS);
+  await hasNoTombstone(world, leaf);
+  world.rollBack(a, backup);
+}
+
 /** Ends a cluster with one write. Returns the write, and a restored disk: it has no settings and no holder lists. */
 async function loseCluster(world: World): Promise<[Write, Backup]> {
   const [only] = await begin(world, 1, 1);
@@ -479,6 +504,8 @@ const SCRIPTS = {
   'long-directory': longDirectory,
   'two-founders': twoFounders,
   'forgotten-leaver': forgottenLeaver,
+  'lost-deletion': lostDeletion,
+  'lost-removal': lostRemoval,
   'restored-part': restoredPart,
   'restored-owner': restoredOwner,
 };

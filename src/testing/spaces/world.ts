@@ -213,7 +213,7 @@ export class World implements Platform {
     const disk = replace();
     machine.disk = disk ?? new Disk();
     for (const [ledger, clock, wasDeleted] of before) {
-      ledger.hasLostDeletion ||= wasDeleted && !isDeleted(ledger);
+      if (wasDeleted && !isDeleted(ledger)) ledger.lostDeletion(machine.disk.clockOf(ledger.space));
       ledger.hasLostEvents ||= !machine.disk.clockOf(ledger.space).contains(clock);
       ledger.lost(clock, disk?.clockOf(ledger.space) ?? null);
     }
