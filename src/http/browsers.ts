@@ -69,12 +69,10 @@ export interface Pages {
 
 /**
  * Returns the reason why a page may not sync with this node. Returns undefined for allowed pages and other programs.
- * The origin comes last, because a close frame truncates a long reason.
  */
 export function refusalOfUpgrade(request: IncomingMessage, { origins, hasKey }: Pages): string | undefined {
   const origin = originOf(request);
   if (hasKey && origins.includes(origin ?? '')) return undefined;
   if (!isForeignPage(request, hasKey)) return undefined;
-  const what = `a web page from ${origin ?? 'another site'}`;
-  return hasKey ? `This node does not allow ${what}.` : `This node has no cluster key, so it does not allow ${what}.`;
+  return `A web page from ${origin ?? 'another site'} may not connect to this node${hasKey ? '' : ', which has no key'}.`;
 }
