@@ -101,9 +101,17 @@ export interface ApiSpaces extends SpacesOperator {
    * Opens the space on this member, as a guest copy if it is not a holder. It counts against `user`'s share of the loaded
    * spaces. Throws like `Store.space`.
    */
-  open(name: string, options?: SpacesWait, user?: string): Promise<ApiSpace>;
+  open(name: string, options?: SpacesWait, user?: SpaceUser): Promise<ApiSpace>;
   /** Opens a channel to a member's `onTunnel`. `header` has at most 16 kB. Undefined if it is not connected. */
   tunnel(node: string, kind: TunnelKind, header: Uint8Array): Channel | undefined;
   /** `accept` must set the channel's callbacks before it returns. A kind without a handler is refused. */
   onTunnel(kind: TunnelKind, accept: (channel: Channel, header: Uint8Array) => void): void;
+}
+
+/** The user for whom a space is opened. */
+export interface SpaceUser {
+  /** From `userOf` (cluster/fair-share.ts). */
+  readonly user: string;
+  /** Called if a user below the fair share needs the room. It must cause the space to be released. */
+  readonly revoke: (reason: Error) => void;
 }

@@ -33,7 +33,7 @@ import { BodyReader, invalidRequest, segmentsOf } from './request.ts';
 import type { Body, Context, Headers } from './route.ts';
 import { isOfApi } from './routes.ts';
 import { refuse, send } from './sending.ts';
-import type { Slot } from './slots.ts';
+import { type Slot, STRANGER } from './slots.ts';
 import { NotRun } from './spaces/dispatch.ts';
 import { type Received, readRequest, writeFailure, writeReply } from './spaces/forwarded.ts';
 import { Tunnel } from './spaces/tunnel.ts';
@@ -141,7 +141,7 @@ export function createApi(store: ApiStore, options: ApiOptions = {}): Api {
     underWay: () => slots.count('request'),
     streams: () => slots.count('stream'),
     bodyBytes: () => bodies.bytes,
-    unreadBytes: () => slots.unreadBytes,
+    unreadBytes: () => slots.unread.used,
   });
 
   // ---------------------------------------------------------------- over HTTP
@@ -175,7 +175,7 @@ export function createApi(store: ApiStore, options: ApiOptions = {}): Api {
       requestId,
       traceparent: traceparentOf(headers),
       beginMs,
-      body: (bytesMax) => bodies.read(request, () => response.writeContinue(), bytesMax),
+      body: (bytesMax) => bodies.read(request, (visit.slot as Slot).user, () => response.writeContinue(), bytesMax),
       signal: () => signalOf(visit.slot as Slot, response),
       turn: turn.comes,
       told: { 'x-request-id': requestId, ...corsHeaders(request, cors) },
@@ -186,7 +186,7 @@ export function createApi(store: ApiStore, options: ApiOptions = {}): Api {
     } catch (error) {
       code = error instanceof HearsayError ? error.code : 'Internal';
       note(visit, error);
-      await refuse(request, response, error, visit.told, slots);
+      await refuse(request, response, error, visit.told, slots.unread, visit.slot?.user ?? STRANGER);
     } finally {
       answered(visit, response.headersSent ? response.statusCode : null, code);
     }
@@ -211,7 +211,7 @@ export function createApi(store: ApiStore, options: ApiOptions = {}): Api {
     try {
       const reply = await pipeline.answer(visit);
       const headers = { ...reply.headers, ...visit.told };
-      await send(response, { ...reply, headers }, visit.slot as Slot, slots);
+      await send(response, { ...reply, headers }, visit.slot as Slot, slots.unread);
     } finally {
       if (visit.slot !== undefined) slots.end(visit.slot);
     }

@@ -29,7 +29,7 @@ import type { Body, Caller, Context, Headers, Route } from './route.ts';
 import { findRoute } from './routes.ts';
 import { spacesOf } from './routes/spaces.ts';
 import { answerInSpace } from './spaces/dispatch.ts';
-import { type Kind, Slot, Slots } from './slots.ts';
+import { type Kind, Slot, Slots, STRANGER } from './slots.ts';
 
 /** How long waits for other members may continue after the node starts closing. Most finish sooner. */
 const FINISH_MS = 1_000;
@@ -109,9 +109,10 @@ export class Pipeline {
     const isForwarded = visit.forwardedFor !== undefined;
     if (visit.request !== null || isForwarded) this.#letIn(visit, route, caller);
     if (visit.turn !== undefined) await this.#waitFor(visit.turn, visit);
-    const { headers, signal, requestId, traceparent, told } = visit;
+    const { headers, signal, requestId, traceparent, told, slot } = visit;
     checkHeaders(headers, route.headers);
     const sent = route.body && (await visit.body(route.needs === 'nobody' ? STRANGERS_BODY_BYTES_MAX : undefined));
+    if (sent !== undefined && 'bytes' in sent && slot !== undefined) this.slots.holdBody(slot, sent.bytes.length);
     const body = sent === undefined ? {} : 'json' in sent ? sent.json : decodeBody(sent);
     if (route.body !== undefined) checkBody(body, route.body);
     const { store, isRemoved, hasRules } = this.#parts;
@@ -135,7 +136,7 @@ export class Pipeline {
       context,
     };
     if (route.scope !== 'space' || space === undefined) return replyOf(await route.handle(call), mediaOf(route));
-    const request = { spaces: spacesOf(call), space, route, call, isForwarded, hasRules, url: visit.url };
+    const request = { spaces: spacesOf(call), space, route, call, slot, isForwarded, hasRules, url: visit.url };
     return replyOf(await answerInSpace({ ...request, body: () => sent && rawOf(sent) }), mediaOf(route));
   }
 
@@ -151,7 +152,10 @@ export class Pipeline {
     visit.span = this.#beginSpan(visit, route);
     visit.traceparent = visit.span?.traceparent ?? visit.traceparent;
     const kind: Kind = route.answer.type === 'events' || route.answer.type === 'bytes' ? 'stream' : 'request';
-    visit.slot = route.needs === 'nobody' ? new Slot(kind, caller) : this.slots.take(kind, caller);
+    // A stream that only reads can be resumed or repeated.
+    const isRevocable = kind === 'stream' && route.method === 'GET';
+    visit.slot =
+      route.needs === 'nobody' ? new Slot(kind, caller, STRANGER) : this.slots.take(kind, caller, isRevocable);
     if (kind === 'stream' && caller.token !== null) {
       this.#looks ??= setInterval(() => this.#endStreams(), TOKENS_LOOK_MS).unref();
     }

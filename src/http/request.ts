@@ -6,7 +6,9 @@
  * UTF-8 character with U+FFFD and so address a different key.
  */
 import type { IncomingMessage } from 'node:http';
+import { finished } from 'node:stream';
 import { HearsayError, overLimit } from '../../crdts/error.ts';
+import { FairShare } from '../cluster/fair-share.ts';
 import { checkNumbers, toJson } from './json.ts';
 import { mismatchOf, type Schema } from './schema.ts';
 
@@ -205,20 +207,20 @@ export function decodeBody({ media, isRaw, bytes }: RawBody): Readonly<Record<st
   return json as Record<string, unknown>;
 }
 
-/** Reads request bodies under a shared memory limit. */
+/** Reads request bodies under a memory limit that users share (cluster/fair-share.ts). */
 export class BodyReader {
-  #bytes = 0;
+  readonly #room = new FairShare(BODIES_BYTES_MAX);
 
   /** The memory held by bodies being received. */
   get bytes(): number {
-    return this.#bytes;
+    return this.#room.used;
   }
 
   /**
    * Throws `BodyNotJson` (wrong content type), `BodyTooLarge`, or `Overloaded` (shared limit reached). `proceed` sends
    * 100 Continue to a client that expects it.
    */
-  async read(request: IncomingMessage, proceed: () => void, bytesMax = BODY_BYTES_MAX): Promise<RawBody> {
+  async read(request: IncomingMessage, user: string, proceed: () => void, bytesMax = BODY_BYTES_MAX): Promise<RawBody> {
     const type = request.headers['content-type'] ?? '';
     const media = MEDIA.exec(type)?.[1]?.toLowerCase();
     const isRaw = hasRawBody(request);
@@ -226,28 +228,34 @@ export class BodyReader {
       const others = isRaw ? ', text/plain (UTF-8) or application/octet-stream' : '';
       throw new HearsayError('BodyNotJson', `Send the body with the header "content-type: application/json"${others}.`);
     }
-    return { media, isRaw, bytes: await this.#bytesOf(request, proceed, bytesMax) };
-  }
-
-  async #bytesOf(request: IncomingMessage, proceed: () => void, bytesMax: number): Promise<Uint8Array> {
     if (Number(request.headers['content-length'] ?? 0) > bytesMax) throw tooLarge(bytesMax);
     if (request.headers.expect !== undefined) proceed();
-    const chunks: Buffer[] = [];
-    let bytes = 0;
-    try {
-      for await (const chunk of request.iterator({ destroyOnReturn: false }) as AsyncIterable<Buffer>) {
+    return { media, isRaw, bytes: await this.#bytesOf(request, user, bytesMax) };
+  }
+
+  #bytesOf(request: IncomingMessage, user: string, bytesMax: number): Promise<Uint8Array> {
+    return new Promise((resolve, reject) => {
+      const chunks: Buffer[] = [];
+      let bytes = 0;
+      const end = (error?: Error | null): void => {
+        request.off('data', receive);
+        unwatch();
+        claim.release();
+        if (error) reject(error);
+        else resolve(Buffer.concat(chunks));
+      };
+      const refuse = (): void =>
+        end(new HearsayError('Overloaded', 'Too many large request bodies are in progress. Try again later.'));
+      const receive = (chunk: Buffer): void => {
         bytes += chunk.length;
-        this.#bytes += chunk.length;
-        if (bytes > bytesMax) throw tooLarge(bytesMax);
-        if (this.#bytes > BODIES_BYTES_MAX) {
-          throw new HearsayError('Overloaded', 'Too many large request bodies are in progress. Try again later.');
-        }
-        chunks.push(chunk);
-      }
-    } finally {
-      this.#bytes -= bytes;
-    }
-    return Buffer.concat(chunks);
+        if (bytes > bytesMax) end(tooLarge(bytesMax));
+        else if (claim.take(chunk.length)) chunks.push(chunk);
+        else refuse();
+      };
+      const claim = this.#room.claim(user, refuse);
+      const unwatch = finished(request, { writable: false }, end);
+      request.on('data', receive);
+    });
   }
 }
 

@@ -2,29 +2,38 @@
  * Sends replies over HTTP connections.
  *
  * Invariants: a response that a client has not read yet takes memory, so its bytes count towards a limit
- * (`Slots.unreadBytes`). Shared buffers are exempt, because they stay in memory anyway. A response that fails midway
+ * (`Slots.unread`). Shared buffers are exempt, because they stay in memory anyway. A response that fails midway
  * closes the connection, so it never looks complete.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
+import type { FairShare } from '../cluster/fair-share.ts';
 import { ended, streamBytes, streamEvents } from './events.ts';
 import { jsonText, type Reply, refusalOf } from './reply.ts';
 import { discard } from './request.ts';
-import type { Slot, Slots } from './slots.ts';
+import { overloaded, type Slot, STRANGER } from './slots.ts';
 
-/** Resolves when the response has been sent in full or the client has disconnected. */
+/**
+ * Resolves when the response has been sent in full or the client has disconnected. Throws `Overloaded` if there is no
+ * room for the response to a GET.
+ */
 export async function send(
   response: ServerResponse,
   { status, headers, answer }: Reply,
   slot: Slot,
-  slots: Slots,
+  unread: FairShare,
 ): Promise<void> {
   if ('events' in answer) return streamEvents(answer.events, response, headers, slot.controller);
   if ('bytes' in answer) return streamBytes(answer.bytes, response, headers, slot.controller);
   // Not counted: the shared buffer stays in memory whether or not the client reads it.
   if ('shared' in answer) return sendWhole(response, status, headers, answer.shared);
-  if ('raw' in answer) return sendCounted(response, status, headers, answer.raw, slots);
-  const bytes = Buffer.from('text' in answer ? answer.text : jsonText(answer.json));
-  await sendCounted(response, status, headers, bytes, slots);
+  const bytes = 'raw' in answer ? answer.raw : Buffer.from('text' in answer ? answer.text : jsonText(answer.json));
+  const claim = unread.claim(slot.user, () => disconnect(response));
+  if (!claim.take(bytes.length)) {
+    // Another method may have had an effect, and a health check must not fail because of other strangers.
+    if (response.req.method === 'GET' && slot.user !== STRANGER) throw overloaded('unread responses');
+    claim.add(bytes.length);
+  }
+  await sendWhole(response, status, headers, bytes).finally(() => claim.release());
   if ('json' in answer) answer.after?.();
 }
 
@@ -34,7 +43,8 @@ export async function refuse(
   response: ServerResponse,
   error: unknown,
   told: Reply['headers'],
-  slots: Slots,
+  unread: FairShare,
+  user: string,
 ): Promise<void> {
   // The response has started. Closing the connection is the only way to signal the failure.
   if (response.headersSent || response.destroyed) {
@@ -48,7 +58,9 @@ export async function refuse(
   if (!request.complete) discard(request);
   const { status, headers, answer } = refusalOf(error);
   const bytes = Buffer.from(jsonText('json' in answer ? answer.json : null));
-  await sendCounted(response, status, { ...headers, ...told }, bytes, slots);
+  const claim = unread.claim(user, () => disconnect(response));
+  claim.add(bytes.length);
+  await sendWhole(response, status, { ...headers, ...told }, bytes).finally(() => claim.release());
 }
 
 /**
@@ -63,16 +75,8 @@ function outlast(request: IncomingMessage, response: ServerResponse): void {
   response.once('finish', () => (request.complete ? end() : request.once('end', end)));
 }
 
-async function sendCounted(
-  response: ServerResponse,
-  status: number,
-  headers: Reply['headers'],
-  bytes: Uint8Array,
-  slots: Slots,
-): Promise<void> {
-  slots.unreadBytes += bytes.length;
-  await sendWhole(response, status, headers, bytes).finally(() => (slots.unreadBytes -= bytes.length));
-}
+/** `response.destroy()` would keep a pipelined response in memory until its turn. */
+const disconnect = ({ req }: ServerResponse): void => void req.socket.destroy();
 
 async function sendWhole(
   response: ServerResponse,

@@ -5,11 +5,11 @@
  */
 import { createServer, type IncomingMessage, type Server } from 'node:http';
 import { createServer as createTlsServer } from 'node:https';
-import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { HearsayError } from '../../crdts/error.ts';
 import type { Api } from './api.ts';
 import type { Certificate } from './certificate.ts';
+import { limitIdle } from './idle-connections.ts';
 import { problemOf } from './problem.ts';
 import { LINGER_MS } from './request.ts';
 
@@ -27,13 +27,13 @@ const LIMITS = {
   requireHostHeader: false,
 };
 
-/** The limit on peer and client connections. An idle one costs about 10 kB and a file descriptor. */
-const CONNECTIONS_MAX = 12_288;
-
 /**
- * The limit on connections that have not sent a request yet. Above it, the oldest is closed, so idle connections cannot
- * lock out real clients. `headersTimeout` closes them in any case.
+ * The limit on peer and client connections. It exceeds the limits on sync connections, streams and requests together. An
+ * idle one costs about 10 kB and a file descriptor.
  */
+const CONNECTIONS_MAX = 16_384;
+
+/** The limit on connections that have not sent a request yet. `headersTimeout` closes them in any case. */
 const SILENT_MAX = 10_240;
 
 export interface Listening {
@@ -50,7 +50,7 @@ const TLS_HANDSHAKE_MS = 20_000;
 export function createHttpServer(api: Api, certificate?: Certificate, silentMax = SILENT_MAX): Server {
   const server = certificate === undefined ? createServer(LIMITS, api.handle) : tlsServer(api, certificate);
   server.maxConnections = CONNECTIONS_MAX;
-  limitSilent(server, certificate === undefined ? 'connection' : 'secureConnection', silentMax);
+  limitIdle(server, certificate === undefined ? 'connection' : 'secureConnection', silentMax);
   server.on('clientError', refuseMalformed);
   // Send 100 Continue only when the route actually reads the body.
   server.on('checkContinue', api.handle);
@@ -59,21 +59,6 @@ export function createHttpServer(api: Api, certificate?: Certificate, silentMax 
 
 function tlsServer(api: Api, { cert, key }: Certificate): Server {
   return createTlsServer({ ...LIMITS, cert, key, handshakeTimeout: TLS_HANDSHAKE_MS }, api.handle);
-}
-
-function limitSilent(server: Server, opened: 'connection' | 'secureConnection', silentMax: number): void {
-  const silent = new Set<Duplex>();
-  const asked = ({ socket }: IncomingMessage): void => void silent.delete(socket);
-  server.on(opened, (socket: Socket) => {
-    silent.add(socket);
-    socket.once('close', () => silent.delete(socket));
-    if (silent.size <= silentMax) return;
-    for (const oldest of silent) {
-      oldest.destroy();
-      break;
-    }
-  });
-  for (const event of ['request', 'checkContinue', 'upgrade']) server.prependListener(event, asked);
 }
 
 /** Sends an error response with a code when the HTTP parser rejects a request. */

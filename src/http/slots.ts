@@ -1,35 +1,41 @@
 /**
- * Limits concurrent requests, streams and unread response bytes. A request or stream holds a *slot* while it runs. One
- * token may take only a share of the slots, so that one client cannot use all capacity. Local clients without a token
- * are subject only to the overall limits.
+ * Limits concurrent requests and streams, and the memory that they hold. A request or stream holds a *slot* while it
+ * runs. Users share each limit by the rule of cluster/fair-share.ts.
  */
-import type { Caller } from './route.ts';
 import { HearsayError } from '../../crdts/error.ts';
+import { type Claim, FairShare, userOf } from '../cluster/fair-share.ts';
+import type { Caller } from './route.ts';
 
-/** The limit on concurrent requests, excluding streams. Each costs a few kB plus its body and response. */
+/**
+ * The limit on concurrent requests, excluding streams. Each costs a few kB plus its body and response. A request may be
+ * a write, so it is never revoked. Even then the total stays below the 10,000 waits for a quorum that a replica allows.
+ */
 const REQUESTS_MAX = 1_024;
 /** The limit on event and byte streams. Each costs about 20 kB plus its share of the store's change feed. */
 const STREAMS_MAX = 2_048;
-/** One token may use a quarter of each limit. */
-const SHARE = 4;
+/** The limit on the bodies of running requests, which may wait for minutes. It fits 256 of the largest value. */
+const BODIES_BYTES_MAX = 288 * 2 ** 20;
 /** The limit on response bytes that clients have not read. It allows several slow readers of large responses. */
 const UNREAD_BYTES_MAX = 64 * 2 ** 20;
 
-export type Kind = 'request' | 'stream';
+/** The user of requests that are not authenticated. */
+export const STRANGER = 'stranger';
 
-const MOST: Readonly<Record<Kind, number>> = { request: REQUESTS_MAX, stream: STREAMS_MAX };
+export type Kind = 'request' | 'stream';
 
 /** One admitted request. */
 export class Slot {
   readonly kind: Kind;
   readonly caller: Caller;
+  readonly user: string;
   #controller: AbortController | undefined;
   #isAborted = false;
   #reason: unknown;
 
-  constructor(kind: Kind, caller: Caller) {
+  constructor(kind: Kind, caller: Caller, user: string) {
     this.kind = kind;
     this.caller = caller;
+    this.user = user;
   }
 
   /** Created lazily, because most requests never wait. */
@@ -51,50 +57,48 @@ export class Slot {
 }
 
 export class Slots {
-  readonly #open = new Set<Slot>();
-  readonly #counts = new Map<string, number>();
-  unreadBytes = 0;
+  readonly unread = new FairShare(UNREAD_BYTES_MAX);
+  readonly #limits = { request: new FairShare(REQUESTS_MAX), stream: new FairShare(STREAMS_MAX) };
+  readonly #bodies = new FairShare(BODIES_BYTES_MAX);
+  readonly #open = new Map<Slot, Claim[]>();
 
-  /** The caller must release the slot with `end`. Throws `Overloaded`. */
-  take(kind: Kind, caller: Caller): Slot {
-    const isFull = this.count(kind) >= MOST[kind] || this.count(kind, caller) >= MOST[kind] / SHARE;
-    if (isFull || this.unreadBytes > UNREAD_BYTES_MAX) throw overloaded(`${kind}s`);
-    const slot = new Slot(kind, caller);
-    this.#open.add(slot);
-    this.#add(slot, 1);
+  /**
+   * The caller must release the slot with `end`. A revocable slot is aborted if a user below the fair share needs its
+   * room. Throws `Overloaded`.
+   */
+  take(kind: Kind, caller: Caller, isRevocable = false): Slot {
+    const slot = new Slot(kind, caller, userOf(caller.token));
+    if (!this.unread.admits(slot.user, 0)) throw overloaded('unread responses');
+    const revoke = isRevocable ? () => slot.abort(overloaded(`concurrent ${kind}s`)) : undefined;
+    const claim = this.#limits[kind].claim(slot.user, revoke);
+    if (!claim.take()) throw overloaded(`concurrent ${kind}s`);
+    this.#open.set(slot, [claim]);
     return slot;
+  }
+
+  /** Counts a request's body until the slot ends. Throws `Overloaded`. */
+  holdBody(slot: Slot, bytes: number): void {
+    const claims = this.#open.get(slot);
+    if (claims === undefined) return;
+    const claim = this.#bodies.claim(slot.user);
+    if (!claim.take(bytes)) throw overloaded('large requests in progress');
+    claims.push(claim);
   }
 
   /** Idempotent. */
   end(slot: Slot): void {
-    if (this.#open.delete(slot)) this.#add(slot, -1);
+    for (const claim of this.#open.get(slot) ?? []) claim.release();
+    this.#open.delete(slot);
   }
 
   all(): Iterable<Slot> {
-    return this.#open;
+    return this.#open.keys();
   }
 
-  /** Counts all slots of a kind, or those of one caller. Returns 0 for a caller without a token. */
-  count(kind: Kind, caller?: Caller): number {
-    if (caller !== undefined && caller.token === null) return 0;
-    return this.#counts.get(nameOf(kind, caller)) ?? 0;
-  }
-
-  #add({ kind, caller }: Slot, by: number): void {
-    for (const name of caller.token === null ? [kind] : [kind, nameOf(kind, caller)]) {
-      const count = (this.#counts.get(name) ?? 0) + by;
-      if (count === 0) this.#counts.delete(name);
-      else this.#counts.set(name, count);
-    }
+  count(kind: Kind): number {
+    return this.#limits[kind].used;
   }
 }
 
-/** A user can get any number of tokens, so they share one count. */
-function nameOf(kind: Kind, caller?: Caller): string {
-  if (!caller?.token) return kind;
-  const { id, user } = caller.token;
-  return user === undefined ? `${kind} ${id}` : `${kind} user ${user}`;
-}
-
-const overloaded = (what: string): HearsayError =>
-  new HearsayError('Overloaded', `Too many concurrent ${what}. Try again shortly.`);
+export const overloaded = (what: string): HearsayError =>
+  new HearsayError('Overloaded', `Too many ${what}. Try again shortly.`);

@@ -4,19 +4,19 @@
  * and runs only while there are any.
  */
 import type { ClusterKey } from '../auth/key.ts';
+import { FairShare, userOf } from '../cluster/fair-share.ts';
 import type { Grant } from '../cluster/grants.ts';
 import type { Gateway } from '../coordination/gateway.ts';
 import { AGREEMENT_QUERY } from '../protocol/agreement-leaf.ts';
 import { idle, type Timer } from '../system/timers.ts';
 import type { Connection } from '../transport/contract.ts';
-import { AgreementSession, noUsage, type SessionParts } from './agreement-session.ts';
+import { AgreementSession, memberLimits, type SessionParts } from './agreement-session.ts';
 import { LeafAdmission } from './leaf-admission.ts';
 import type { Logger } from './logger.ts';
 import type { Node } from './node.ts';
 
+/** Each tab has its own connection. */
 const CONNECTIONS_MAX = 8_192;
-/** Each tab has its own connection. A token without a user may be shared by any number of leaves. */
-const USER_CONNECTIONS_MAX = 64;
 /** Idle connections learn within this time that their token has ended. */
 const CHECK_MS = 5_000;
 
@@ -27,16 +27,15 @@ export class AgreementServer {
   readonly #parts: SessionParts;
   readonly #admission: LeafAdmission;
   readonly #sessions = new Set<AgreementSession>();
-  readonly #countsByUser = new Map<string, number>();
+  readonly #room = new FairShare(CONNECTIONS_MAX);
   #timer: Timer | undefined;
 
   constructor(node: Node, gateway: Gateway, key: ClusterKey | null, logger: Logger) {
-    const usage = noUsage();
     this.#parts = {
       node,
       gateway,
       logger,
-      usage,
+      limits: memberLimits(),
       nowMs: () => performance.now(),
       refusalOf: (grant) => this.#admission.refusalOf(grant),
     };
@@ -54,28 +53,17 @@ export class AgreementServer {
   }
 
   #serve(connection: Connection, grant: Grant | undefined): void {
-    const user = grant?.user;
-    if (this.#sessions.size >= CONNECTIONS_MAX || this.#countUser(user, 0) >= USER_CONNECTIONS_MAX) {
-      return connection.close('Refused', 'Too many agreement connections.');
-    }
-    const session = new AgreementSession(connection, grant, this.#parts, () => {
+    const refusal = ['Refused', 'Too many agreement connections.'] as const;
+    const claim = this.#room.claim(userOf(grant), () => session.close(...refusal));
+    if (!claim.take()) return connection.close(...refusal);
+    const session: AgreementSession = new AgreementSession(connection, grant, this.#parts, () => {
       this.#sessions.delete(session);
-      this.#countUser(user, -1);
+      claim.release();
       if (this.#sessions.size > 0) return;
       clearInterval(this.#timer);
       this.#timer = undefined;
     });
     this.#sessions.add(session);
-    this.#countUser(user, 1);
     this.#timer ??= idle(setInterval(() => this.#sessions.forEach((each) => each.check()), CHECK_MS));
-  }
-
-  /** Adds `change` to the user's connections, and returns their number. */
-  #countUser(user: string | undefined, change: number): number {
-    if (user === undefined) return 0;
-    const count = (this.#countsByUser.get(user) ?? 0) + change;
-    if (count === 0) this.#countsByUser.delete(user);
-    else this.#countsByUser.set(user, count);
-    return count;
   }
 }

@@ -6,6 +6,7 @@ import { createHash } from 'node:crypto';
 import { HearsayError } from '../../crdts/error.ts';
 import { bytesOf, changesBetween } from '../agreement/table-rows.ts';
 import { splitChanges } from '../agreement/table.ts';
+import { type Claim, FairShare, userOf } from '../cluster/fair-share.ts';
 import { type Grant, writableOf } from '../cluster/grants.ts';
 import type { Gateway } from '../coordination/gateway.ts';
 import { checkRange, permissionOf } from '../protocol/agreement-check.ts';
@@ -32,17 +33,20 @@ import type { Logger } from './logger.ts';
 /** The calls of each class, the size of the values in requests, and that of the rows that watches hold. */
 type Usage = Record<keyof typeof OPEN_MAX | 'requestBytes' | 'watchedBytes', number>;
 
-export const noUsage = (): Usage => ({ request: 0, wait: 0, watch: 0, requestBytes: 0, watchedBytes: 0 });
+const noUsage = (): Usage => ({ request: 0, wait: 0, watch: 0, requestBytes: 0, watchedBytes: 0 });
 
 const CONNECTION_MAX: Usage = { ...OPEN_MAX, requestBytes: 512 * 1024, watchedBytes: 2 * TABLE_BYTES_MAX };
+
+export type MemberLimits = Readonly<Record<keyof Usage, FairShare>>;
+
 /** Below the limits of the member's gateway and state machine, so that leaves cannot use up what its own calls need. */
-const MEMBER_MAX: Usage = {
-  request: 3_072,
-  wait: 8_192,
-  watch: 8_192,
-  requestBytes: 12 * 2 ** 20,
-  watchedBytes: 256 * 2 ** 20,
-};
+export const memberLimits = (): MemberLimits => ({
+  request: new FairShare(3_072),
+  wait: new FairShare(8_192),
+  watch: new FairShare(8_192),
+  requestBytes: new FairShare(12 * 2 ** 20),
+  watchedBytes: new FairShare(256 * 2 ** 20),
+});
 
 /** A watch also holds a reference to each row that the token hides. */
 const HIDDEN_ROW_BYTES = 8;
@@ -61,7 +65,7 @@ export interface SessionParts {
   /** Monotonic time. */
   readonly nowMs: () => number;
   /** Shared by all connections. */
-  readonly usage: Usage;
+  readonly limits: MemberLimits;
   readonly refusalOf: (grant: Grant) => HearsayError | undefined;
 }
 
@@ -82,6 +86,7 @@ export class AgreementSession {
   readonly #scope: string;
   readonly #calls = new Map<number, Call>();
   readonly #usage = noUsage();
+  readonly #claims: Partial<Record<keyof Usage, Claim>> = {};
   /** The reply that each call waits to send, oldest first. */
   readonly #unsent = new Map<Call, { readonly reply: Reply; readonly sent: () => void }>();
   #unconfirmedBytes = 0;
@@ -155,10 +160,13 @@ export class AgreementSession {
   }
 
   #reserve(what: keyof Usage, amount: number): boolean {
-    const { usage } = this.#parts;
-    if (this.#usage[what] + amount > CONNECTION_MAX[what] || usage[what] + amount > MEMBER_MAX[what]) return false;
+    // Closing is safe for every kind of call: the leaf connects again, and repeats its requests with their ids.
+    const claim = (this.#claims[what] ??= this.#parts.limits[what].claim(userOf(this.#grant), () =>
+      this.close('Refused', 'The member needs the room for the calls of other users.'),
+    ));
+    if (amount <= 0) claim.release(-amount);
+    else if (this.#usage[what] + amount > CONNECTION_MAX[what] || !claim.take(amount)) return false;
     this.#usage[what] += amount;
-    usage[what] += amount;
     return true;
   }
 

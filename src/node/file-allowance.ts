@@ -7,40 +7,35 @@
  */
 import { HearsayError } from '../../crdts/error.ts';
 import type { Path } from '../../crdts/path.ts';
+import { type Claim, FairShare } from '../cluster/fair-share.ts';
 import type { Grant } from '../cluster/grants.ts';
 
 /** A user's copies may total this many quotas: the files, and two replacements of each. */
 const QUOTAS_MAX = 3;
 /** The approximate size of a copy's header and paths, without the key. */
 const COPY_BYTES = 200;
-/** Beyond this, the oldest committed copy is forgotten. */
-const COPIES_MAX = 20_000;
-/** Unfinished uploads per user. */
-export const UNFINISHED_MAX = 1_000;
+/** The limit on unfinished uploads, which users share. When the table has this many, it forgets a committed copy. */
+export const COPIES_MAX = 20_000;
 
 interface Copy {
-  readonly user: string | undefined;
+  readonly user: string;
   readonly bytes: number;
-  isCommitted: boolean;
+  /** Held while the upload is unfinished. */
+  readonly claim: Claim;
 }
 
 export class FileAllowance {
-  /** Oldest first. */
   readonly #copies = new Map<Path, Copy>();
+  /** Oldest first. */
+  readonly #committed = new Set<Path>();
+  readonly #bytesByUser = new Map<string, number>();
+  readonly #unfinished = new FairShare(COPIES_MAX);
 
   /** Call before an upload begins or resumes. Throws `WriteRefused` or `Overloaded`. */
-  admit(copy: Path, key: string, size: number, { user, quotaBytes }: Pick<Grant, 'user' | 'quotaBytes'>): void {
+  admit(copy: Path, key: string, size: number, { user = '', quotaBytes }: Pick<Grant, 'user' | 'quotaBytes'>): void {
     if (quotaBytes === undefined || this.#copies.has(copy)) return;
     const bytes = size + key.length + COPY_BYTES;
-    let total = bytes;
-    let unfinishedCount = 0;
-    let oldest: Path | undefined;
-    for (const [path, other] of this.#copies) {
-      if (other.isCommitted) oldest ??= path;
-      if (other.user !== user) continue;
-      total += other.bytes;
-      if (!other.isCommitted) unfinishedCount++;
-    }
+    const total = (this.#bytesByUser.get(user) ?? 0) + bytes;
     if (total > QUOTAS_MAX * quotaBytes) {
       const reason = `Deleted files and unfinished uploads are not freed yet, and the quota is ${quotaBytes} bytes. Retry later.`;
       throw new HearsayError('WriteRefused', `The write to ${JSON.stringify(key)} was refused: ${reason}`, {
@@ -48,19 +43,29 @@ export class FileAllowance {
         reason,
       });
     }
-    const isFull = this.#copies.size >= COPIES_MAX;
-    if (unfinishedCount >= UNFINISHED_MAX || (isFull && oldest === undefined))
-      throw new HearsayError('Overloaded', 'Too many uploads are unfinished. Retry later.');
-    if (isFull) this.#copies.delete(oldest as Path);
-    this.#copies.set(copy, { user, bytes, isCommitted: false });
+    const claim = this.#unfinished.claim(user);
+    if (!claim.take()) throw new HearsayError('Overloaded', 'Too many uploads are unfinished. Retry later.');
+    this.#copies.set(copy, { user, bytes, claim });
+    this.#bytesByUser.set(user, total);
+    const [oldest] = this.#committed;
+    if (this.#copies.size > COPIES_MAX && oldest !== undefined) this.freed(oldest);
   }
 
   committed(copy: Path): void {
     const known = this.#copies.get(copy);
-    if (known !== undefined) known.isCommitted = true;
+    if (known === undefined) return;
+    known.claim.release();
+    this.#committed.add(copy);
   }
 
   freed(copy: Path): void {
+    const known = this.#copies.get(copy);
+    if (known === undefined) return;
+    known.claim.release();
     this.#copies.delete(copy);
+    this.#committed.delete(copy);
+    const total = (this.#bytesByUser.get(known.user) ?? 0) - known.bytes;
+    if (total > 0) this.#bytesByUser.set(known.user, total);
+    else this.#bytesByUser.delete(known.user);
   }
 }

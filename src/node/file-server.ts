@@ -8,6 +8,7 @@
  */
 import { HearsayError } from '../../crdts/error.ts';
 import type { ClusterKey } from '../auth/key.ts';
+import { FairShare, userOf } from '../cluster/fair-share.ts';
 import { type Grant, writableOf } from '../cluster/grants.ts';
 import {
   decodeFileMessage,
@@ -38,7 +39,7 @@ export class FileServer {
   readonly #admission: LeafAdmission;
   readonly #connections = new Set<Connection>();
   /** Includes closed connections whose requests are still running, because those hold memory too. */
-  #busyCount = 0;
+  readonly #room = new FairShare(CONNECTIONS_MAX);
 
   constructor(node: Node, contents: FileContents, key: ClusterKey | null, logger: Logger) {
     this.#node = node;
@@ -58,7 +59,9 @@ export class FileServer {
   }
 
   #serve(connection: Connection, grant: Grant | undefined): void {
-    if (this.#busyCount >= CONNECTIONS_MAX) return connection.close('Refused', 'Too many file transfers.');
+    const refuse = (): void => connection.close('Refused', 'Too many file transfers.');
+    const claim = this.#room.claim(userOf(grant), refuse);
+    if (!claim.take()) return refuse();
     const silence = idle(setTimeout(() => connection.close('Silence', 'No file request arrived.'), SILENCE_MS));
     const closeIfEnded = (): boolean => {
       const refusal = grant?.user === undefined ? undefined : this.#admission.refusalOf(grant);
@@ -68,9 +71,8 @@ export class FileServer {
     const checks = grant?.user === undefined ? undefined : idle(setInterval(closeIfEnded, TOKEN_CHECK_MS));
     let requestCount = 0;
     const release = (): void => {
-      if (requestCount === 0 && !this.#connections.has(connection)) this.#busyCount--;
+      if (requestCount === 0 && !this.#connections.has(connection)) claim.release();
     };
-    this.#busyCount++;
     this.#connections.add(connection);
     connection.onClose = () => {
       clearTimeout(silence);

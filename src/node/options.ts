@@ -136,8 +136,8 @@ export interface OpenOptions {
    */
   readonly detector?: PaceName | Partial<DetectorOptions> | undefined;
   /**
-   * Members only: `loadedMax` is the most spaces that are in memory at once, 1–1,000,000. Each takes about 50 kB.
-   * Default: 2,000.
+   * Members only: `loadedMax` is the most spaces that are open at once, 1–1,000,000. Replication may load an eighth
+   * more. Each takes about 50 kB. Default: 2,000.
    */
   readonly spaces?: { readonly loadedMax?: number | undefined } | undefined;
 }
@@ -170,7 +170,7 @@ export interface ListenOptions {
   readonly host?: string | undefined;
   /**
    * The maximum number of peer connections, 1–10,000. On Linux, they also get at most three quarters of the limit of
-   * open files. A slow one uses up to 1 MiB of buffers. Default: 10,000.
+   * open files. A slow one uses up to 1 MiB of buffers. With a key, members do not count. Default: 10,000.
    */
   readonly connectionsMax?: number | undefined;
   /**

@@ -20,6 +20,7 @@ import type { Dot } from '../../crdts/dot.ts';
 import type { Decision, Edit, Engine } from '../../crdts/engine.ts';
 import { HearsayError } from '../../crdts/error.ts';
 import type { Path } from '../../crdts/path.ts';
+import { type Claim, FairShare, OWNER_USER } from '../cluster/fair-share.ts';
 import { OPERATIONS } from '../cluster/grants.ts';
 import type { Identity } from '../cluster/identity.ts';
 import { type Entry, liveEntries } from '../../crdts/record.ts';
@@ -30,6 +31,7 @@ export const OPERATION_TTL_MS = 10 * 60_000;
 
 /**
  * The maximum number of ids that one node accepts in that time. Each is a record of about 100 bytes on every member.
+ * Users share it (cluster/fair-share.ts). An id is never revoked, because its retry would be applied twice.
  */
 export const OPERATIONS_MAX = 100_000;
 
@@ -68,8 +70,9 @@ export class Refusal implements Edit {
 export class Operations {
   readonly #engine: Engine;
   readonly #identity: Identity;
-  /** The expiry times of the ids that this node accepted, in order. */
-  #endsMs: number[] = [];
+  /** The ids that this node accepted, in order. */
+  readonly #accepted: { readonly endMs: number; readonly claim: Claim }[] = [];
+  readonly #room = new FairShare(OPERATIONS_MAX);
 
   constructor(engine: Engine, identity: Identity) {
     this.#engine = engine;
@@ -121,19 +124,21 @@ export class Operations {
    * Returns the write's edits plus one that records the id. Throws `InvalidOption`, `Overloaded`, or the error of a
    * `Refusal`.
    */
-  remembered(id: string, edits: readonly Edit[], nowMs: number): Edit[] {
+  remembered(id: string, edits: readonly Edit[], nowMs: number, user = OWNER_USER): Edit[] {
     // Throw before anything is written, because half of a batch cannot be rolled back.
     for (const edit of edits) if (edit instanceof Refusal) throw edit.why;
     const path = pathOf(id);
     // An expiry time set while the wall clock was ahead must not keep all later entries in the list.
-    const over = this.#endsMs.findIndex((endMs) => endMs > nowMs && endMs <= nowMs + 2 * OPERATION_TTL_MS);
-    this.#endsMs.splice(0, over === -1 ? this.#endsMs.length : over);
-    const [firstEndMs = nowMs] = this.#endsMs;
-    if (this.#endsMs.length >= OPERATIONS_MAX) {
+    const accepted = this.#accepted;
+    const over = accepted.findIndex(({ endMs }) => endMs > nowMs && endMs <= nowMs + 2 * OPERATION_TTL_MS);
+    for (const { claim } of accepted.splice(0, over === -1 ? accepted.length : over)) claim.release();
+    const firstEndMs = accepted[0]?.endMs ?? nowMs;
+    const claim = this.#room.claim(user);
+    if (!claim.take()) {
       const text = `Reached the limit of ${OPERATIONS_MAX} operation ids in ${OPERATION_TTL_MS / 60_000} minutes. Omit them or write less often.`;
       throw new HearsayError('Overloaded', text, { limit: OPERATIONS_MAX, retryMs: firstEndMs - nowMs });
     }
-    this.#endsMs.push(nowMs + OPERATION_TTL_MS);
+    accepted.push({ endMs: nowMs + OPERATION_TTL_MS, claim });
     let first = 0;
     const noted = edits.map((edit, i) => {
       if (i > 0) return edit;

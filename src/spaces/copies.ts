@@ -18,12 +18,15 @@ export type LoadReason = 'opened' | 'peer' | 'differs' | 'guest' | 'due' | 'scru
 /** Copies examined to find one to unload. Those in use move to the back, so the next search sees others. */
 const EVICTION_TRIES = 64;
 
+/** Replication may always load this part of `loadedMax`, even if users have all the room open. */
+const REPLICATION_SHARE = 1 / 8;
+
 export type CopiesParts = Pick<CopyContext, 'context' | 'directory' | 'lists' | 'owners' | 'peers'>;
 
 export class Copies {
   readonly #parts: CopyContext;
   readonly #loaded = new Map<string, Copy>();
-  /** Least recently used first. */
+  /** The copies that no handle or leaf pins, least recently used first. */
   readonly #recent = new Set<Copy>();
   readonly #bySlot = new Map<Slot, Set<Copy>>();
   /** The copies to advance at once, and those to advance at intervals. A pinned, idle copy is in neither. */
@@ -43,8 +46,9 @@ export class Copies {
         wake();
       },
       used: (copy) => {
-        if (!this.#recent.delete(copy)) return;
-        this.#recent.add(copy);
+        if (this.#loaded.get(copy.name) !== copy) return;
+        this.#recent.delete(copy);
+        if (copy.pinCount === 0) this.#recent.add(copy);
         this.#awake.add(copy);
       },
       deleted: (name) => this.delete(name),
@@ -77,7 +81,9 @@ export class Copies {
     const { context, directory } = this.#parts;
     const row = directory.get(name);
     if (row?.isDeleted === true) throw spaceDeleted(name);
-    if (this.#loaded.size >= context.limits.loadedMax) this.#makeRoom();
+    const { loadedMax } = context.limits;
+    const isReserved = reason !== 'opened' && this.#recent.size < Math.floor(REPLICATION_SHARE * loadedMax);
+    if (this.#loaded.size >= loadedMax && !isReserved) this.#makeRoom();
     const copy = new Copy(this.#parts, name, row);
     this.#loaded.set(name, copy);
     this.#recent.add(copy);
@@ -125,7 +131,7 @@ export class Copies {
   }
 
   #makeRoom(): void {
-    for (let tries = 0; tries < EVICTION_TRIES; tries++) {
+    for (let tries = 0; tries < Math.min(EVICTION_TRIES, this.#recent.size); tries++) {
       const copy = this.#recent.values().next().value as Copy;
       if (copy.isSpare && copy.holdCount === 0) return this.#unload(copy, null);
       this.#recent.delete(copy);

@@ -77,6 +77,7 @@ export async function serve(
     answerOther: (request, socket, head) => answerWithoutUpgrade(server, request, socket, head),
     upgradeOther: watchSockets(api),
     connectionsMax: Math.min(connectionsMax, Math.floor(PEERS_SHARE * openFilesMax())),
+    hasUsers: key !== null,
   });
   const listening = await listen(server, { host, port });
   const servers = [server];

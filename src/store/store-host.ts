@@ -14,6 +14,7 @@ import type { Entry } from '../../crdts/record.ts';
 import { Commit } from '../node/group-commit.ts';
 import { Write } from '../node/write.ts';
 import { checkHandleOptions } from '../node/checks.ts';
+import { userOf } from '../cluster/fair-share.ts';
 import { BATCH_OPERATIONS_MAX } from '../node/limits.ts';
 import { Drafting } from './drafting.ts';
 import type { Meter } from '../telemetry/meter.ts';
@@ -236,7 +237,7 @@ export class StoreHost implements Host<Write> {
     const done =
       operationId === undefined
         ? this.#node.write(edits, write, follower)
-        : this.#writeOnce(operationId, edits, { timeoutMs, signal }, write, follower);
+        : this.#writeOnce(operationId, userOf(scope?.token), edits, { timeoutMs, signal }, write, follower);
     if (copies <= this.#node.quorum.ownCopies(w) || done.dots.length === 0) return done;
     const wait = follower?.span.child('hearsay.quorum', { attributes: { 'hearsay.copies': copies } });
     const replication = this.#node.quorum.replicate(done.dots, { copies: w, timeoutMs, signal, scope, sloppy });
@@ -246,6 +247,7 @@ export class StoreHost implements Host<Write> {
 
   #writeOnce(
     operationId: string,
+    user: string,
     edits: readonly Edit[],
     options: WaitOptions,
     write?: Write,
@@ -261,6 +263,6 @@ export class StoreHost implements Host<Write> {
       const text = `A write with an operation id must fit in one batch. ${edits.length + 1} operations are too many.`;
       throw new HearsayError('BatchTooLarge', text, { operations: edits.length + 1, limit: BATCH_OPERATIONS_MAX });
     }
-    return this.#node.write(this.#operations.remembered(operationId, edits, nowMs), write, follower);
+    return this.#node.write(this.#operations.remembered(operationId, edits, nowMs, user), write, follower);
   }
 }

@@ -65,6 +65,11 @@ export interface Connection {
    * human-readable and is truncated if necessary. Idempotent.
    */
   close(code: string, reason: string): void;
+  /**
+   * Present if the connection counts against a limit that users share (connection-limit.ts). Call it once the peer is
+   * authenticated, with null for a member. If it returns false, or later calls `revoke`, close the connection.
+   */
+  admit?(user: string | null, revoke: () => void): boolean;
 }
 
 /** A connection attempt. */

@@ -4,8 +4,8 @@
  *
  * An unauthenticated peer can cause very little work. Until its proof is verified, the listener reads only lengths and
  * numbers at fixed offsets, keeps only 54 bytes and a timer, and computes only hashes (no X25519). At most
- * `halfOpenMax` handshakes run at once. A new one evicts the oldest, because a legitimate handshake finishes quickly,
- * while those of an attacker who floods the listener never finish.
+ * `halfOpenMax` handshakes run at once. A new one evicts the oldest of the address that has most, because a legitimate
+ * handshake finishes quickly, while those of an attacker who floods the listener never finish.
  *
  * The listener does the same work for every token, even a forged one, so its response to a wrong secret reveals nothing
  * about a token id. It says that a token has expired or been revoked only after the peer has proven the token's secret,
@@ -17,6 +17,8 @@ import { pskOfClaims, refusalOf, type TokenCheck } from '../auth/issuer.ts';
 import type { ClusterKey } from '../auth/key.ts';
 import { nodePrimitives } from '../auth/node-primitives.ts';
 import { CLAIMS_BYTES_MAX, decodeClaims } from '../auth/token.ts';
+import { type Claim, FairShare, userOf } from '../cluster/fair-share.ts';
+import { hostOf, TOO_MANY } from './connection-limit.ts';
 import type { Connection } from './contract.ts';
 import { Handshake, type HandshakeCode, TOLD } from './handshake.ts';
 import {
@@ -70,12 +72,14 @@ export interface SealListenerOptions {
 /** Authenticates incoming connections. */
 export class SealListener {
   readonly #options: SealListenerOptions;
-  readonly #halfOpen = new Set<Handshake>();
+  readonly #halfOpen = new Map<Handshake, Claim>();
+  readonly #room: FairShare;
   readonly #refused = new Map<HandshakeCode, number>();
   #openedCount = 0;
 
   constructor(options: SealListenerOptions) {
     this.#options = options;
+    this.#room = new FairShare(options.halfOpenMax ?? HALF_OPEN_MAX);
   }
 
   get halfOpenCount(): number {
@@ -93,16 +97,16 @@ export class SealListener {
 
   /** Takes ownership of the connection and starts the handshake. */
   accept(connection: Connection): void {
-    const { handshakeTimeoutMs, halfOpenMax = HALF_OPEN_MAX } = this.#options;
-    const [oldest] = this.#halfOpen;
-    if (oldest !== undefined && this.#halfOpen.size >= halfOpenMax) oldest.refuse('Refused');
     const refused = (error: HearsayError, code: HandshakeCode): void => {
-      this.#halfOpen.delete(handshake);
+      this.#forget(handshake);
       this.#refused.set(code, (this.#refused.get(code) ?? 0) + 1);
       this.#options.refused(error);
     };
-    const handshake = new Handshake(connection, refused, handshakeTimeoutMs);
-    this.#halfOpen.add(handshake);
+    const handshake = new Handshake(connection, refused, this.#options.handshakeTimeoutMs);
+    const claim = this.#room.claim(hostOf(connection), () => handshake.refuse('Refused'));
+    this.#halfOpen.set(handshake, claim);
+    claim.add();
+    this.#room.trim();
     const challenge = this.#challenge();
     handshake.send(challenge);
     handshake.expect((proof) => this.#proven(connection, handshake, challenge, proof));
@@ -110,7 +114,12 @@ export class SealListener {
 
   /** Aborts the handshakes in progress. Sealed connections stay open. */
   close(): void {
-    for (const handshake of [...this.#halfOpen]) handshake.refuse('Refused');
+    for (const handshake of [...this.#halfOpen.keys()]) handshake.refuse('Refused');
+  }
+
+  #forget(handshake: Handshake): void {
+    this.#halfOpen.get(handshake)?.release();
+    this.#halfOpen.delete(handshake);
   }
 
   #challenge(): Uint8Array {
@@ -143,9 +152,12 @@ export class SealListener {
     handshake.expect((confirmation) => {
       if (answer.keys.opener.open(confirmation)?.length !== 0) return handshake.refuse('WrongKey');
       handshake.finish();
-      this.#halfOpen.delete(handshake);
+      this.#forget(handshake);
+      const sealed = new Sealed(connection, answer.keys, proven);
+      const refuse = (): void => sealed.close(...TOO_MANY);
+      if (connection.admit?.(proven.kind === 'leaf' ? userOf(proven.claims) : null, refuse) === false) return refuse();
       this.#openedCount++;
-      this.#options.opened(new Sealed(connection, answer.keys, proven));
+      this.#options.opened(sealed);
     });
   }
 

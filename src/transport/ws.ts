@@ -20,6 +20,7 @@ import { HearsayError } from '../../crdts/error.ts';
 import { reasonOf } from '../system/network-reason.ts';
 import { Admissions } from './admissions.ts';
 import { CLOSE_STATUS, closed, closeText, endOf } from './close-frame.ts';
+import { ConnectionLimit, TOO_MANY } from './connection-limit.ts';
 import {
   BUFFER_BYTES_MAX,
   type Connection,
@@ -47,6 +48,8 @@ export interface SyncServerOptions {
   readonly upgradeOther?: ((request: IncomingMessage, socket: Duplex, head: Buffer) => boolean) | undefined;
   /** The most concurrent connections. Further ones get 503. Default: 256. */
   readonly connectionsMax?: number | undefined;
+  /** Whether a handshake will tell the user of each connection. Users then share `connectionsMax` (connection-limit.ts). */
+  readonly hasUsers?: boolean | undefined;
   /** Default `BUFFER_BYTES_MAX`. */
   readonly bufferBytesMax?: number | undefined;
 }
@@ -123,6 +126,7 @@ export function attachSyncServer(server: Server, options: SyncServerOptions): Sy
   const upgrades = new Admissions();
   const firstMessages = new Admissions();
   const count = (refusal: Refusal): void => void refused[refusal]++;
+  const limit = options.hasUsers === true ? new ConnectionLimit(connectionsMax, () => count('tooMany')) : null;
 
   const upgrade = (request: IncomingMessage, socket: Duplex, head: Buffer): void => {
     if (answerOther !== undefined && request.headers.upgrade?.toLowerCase() !== 'websocket') {
@@ -149,15 +153,14 @@ export function attachSyncServer(server: Server, options: SyncServerOptions): Sy
         `This node requires the sub-protocol ${SUBPROTOCOL}.`,
       );
     }
-    if (sockets.clients.size + upgrades.size >= connectionsMax)
-      return refuse('tooMany', '503 Service Unavailable', 'Refused', 'Too many connections.');
+    if (sockets.clients.size + upgrades.size >= (limit?.socketsMax ?? connectionsMax))
+      return refuse('tooMany', '503 Service Unavailable', ...TOO_MANY);
     upgrades.add(socket, () =>
       sockets.handleUpgrade(request, socket, head, (webSocket) => {
         firstMessages.holdInput(socket);
-        accept(
-          new WsConnection(webSocket, socket, addressOf(request), bufferBytesMax, () => count('badMessage')),
-          request.url,
-        );
+        const bad = (): void => count('badMessage');
+        const connection = new WsConnection(webSocket, socket, addressOf(request), bufferBytesMax, bad);
+        accept(limit?.count(connection) ?? connection, request.url);
       }),
     );
   };

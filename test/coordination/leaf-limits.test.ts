@@ -3,7 +3,7 @@ import { describe, expect, test } from 'vitest';
 import { HearsayError } from '../../crdts/error.ts';
 import type { Gateway } from '../../src/coordination/gateway.ts';
 import { LeafGateway } from '../../src/coordination/leaf/gateway.ts';
-import { AgreementSession, noUsage } from '../../src/node/agreement-session.ts';
+import { AgreementSession, memberLimits } from '../../src/node/agreement-session.ts';
 import { CALLS_MAX, REQUEST_BYTES_MAX } from '../../src/node/agreement/gateway.ts';
 import { silent as logger } from '../../src/node/logger.ts';
 import * as wire from '../../src/protocol/agreement-leaf.ts';
@@ -41,13 +41,14 @@ class End implements Connection {
 describe('a member', () => {
   function setUp() {
     const voters = new Voters();
-    const usage = noUsage();
+    const limits = memberLimits();
+    const usedTotal = (): number => Object.values(limits).reduce((sum, { used }) => sum + used, 0);
     const state: { refusal?: HearsayError } = {};
     const nowMs = (): number => voters.clock.monoMs;
-    const parts = { node: { id: 'm' }, gateway: voters, logger, usage, nowMs, refusalOf: () => state.refusal };
-    const connect = (prefixes = ['']) => {
+    const parts = { node: { id: 'm' }, gateway: voters, logger, limits, nowMs, refusalOf: () => state.refusal };
+    const connect = (prefixes = [''], id = '1') => {
       const end = new End();
-      const session = new AgreementSession(end, { id: '1', mode: 'write', prefixes, expiresMs: null }, parts, () => {});
+      const session = new AgreementSession(end, { id, mode: 'write', prefixes, expiresMs: null }, parts, () => {});
       const say = (message: LeafMessage): void => end.onMessage(wire.encodeLeafMessage(message));
       const replies = (): MemberMessage[] => end.sent.slice(1).map(wire.decodeMemberMessage);
       let lastId = 0;
@@ -67,7 +68,7 @@ describe('a member', () => {
         await new Promise(() => {});
       };
     };
-    return { voters, usage, state, connect, serve, settle: () => voters.clock.run() };
+    return { voters, limits, usedTotal, state, connect, serve, settle: () => voters.clock.run() };
   }
 
   const CALLS = {
@@ -81,7 +82,7 @@ describe('a member', () => {
     ['wait', 8_192],
     ['watch', 8_192],
   ] as const)('limits the %s calls of a connection, and of all to %i', async (kind, memberMax) => {
-    const { voters, usage, connect, settle } = setUp();
+    const { voters, limits, usedTotal, connect, settle } = setUp();
     voters.script = silent;
     const first = connect();
     first.call(CALLS[kind], OPEN_MAX[kind] + 1);
@@ -94,14 +95,14 @@ describe('a member', () => {
     last.call(CALLS[kind]);
     await settle();
     expect([first, ...others].flatMap(({ refusals }) => refusals())).toEqual(['Overloaded']);
-    expect([last.refusals(), usage[kind] < CALLS_MAX]).toEqual([['Overloaded'], true]);
+    expect([last.refusals(), limits[kind].used < CALLS_MAX]).toEqual([['Overloaded'], true]);
     for (const { end } of [first, ...others]) end.onClose('Lost', '');
     await settle();
-    expect([usage, voters.waits.size]).toEqual([noUsage(), 0]);
+    expect([usedTotal(), voters.waits.size]).toEqual([0, 0]);
   });
 
   test('keeps room for its own requests when leaves send large values', async () => {
-    const { voters, usage, connect, settle } = setUp();
+    const { voters, usedTotal, connect, settle } = setUp();
     voters.script = silent;
     const leaves = times(40, () => connect());
     const counts = leaves.map(({ call }) => {
@@ -112,11 +113,11 @@ describe('a member', () => {
     expect([counts[0], leaves[0]?.refusals()]).toEqual([32, ['Overloaded']]);
     expect(voters.requests.length * VALUE_BYTES_MAX).toBe(0.75 * REQUEST_BYTES_MAX);
     for (const { end } of leaves) end.onClose('Lost', '');
-    expect(usage).toEqual(noUsage());
+    expect(usedTotal()).toBe(0);
   });
 
   test('limits the watched rows of a connection, and of all', async () => {
-    const { usage, connect, serve, settle } = setUp();
+    const { usedTotal, connect, serve, settle } = setUp();
     serve(times(500, (i) => rowOf(`k${i}`)));
     const leaves = times(17, () => connect());
     for (const leaf of leaves) {
@@ -127,8 +128,32 @@ describe('a member', () => {
     for (const leaf of leaves) leaf.say({ type: 'received', bytes: LEAF_WINDOW_BYTES });
     expect(leaves.map(({ refusals }) => refusals().length)).toEqual([1, ...times(15, () => 0), 2]);
     for (const { end } of leaves) end.onClose('Lost', '');
-    expect(usage).toEqual(noUsage());
+    expect(usedTotal()).toBe(0);
   });
+
+  test.each([
+    ['request', 12, CALLS.request, OPEN_MAX.request],
+    ['wait', 8, CALLS.wait, OPEN_MAX.wait],
+    ['watch', 32, CALLS.watch, OPEN_MAX.watch],
+    ['requestBytes', 24, { type: 'submit', request: requestOf(1, LARGE) }, 32],
+    ['watchedBytes', 16, { type: 'watch', range: ALL }, 2],
+  ] as const)(
+    'closes one connection of a user who holds all of %s to serve another',
+    async (what, count, call, each) => {
+      const { voters, limits, connect, serve, settle } = setUp();
+      voters.script = silent;
+      if (what === 'watchedBytes') serve(times(500, (i) => rowOf(`k${i}`)));
+      const anns = times(count, () => connect());
+      for (const ann of anns) ann.call(call, each);
+      await settle();
+      const bob = connect([''], '2');
+      bob.call(call);
+      await settle();
+      expect([bob.refusals(), bob.end.closeCode]).toEqual([[], undefined]);
+      expect(anns.flatMap(({ end }) => end.closeCode ?? [])).toEqual(['Refused']);
+      expect(limits[what].used).toBeLessThanOrEqual(limits[what].limit);
+    },
+  );
 
   test('also counts the rows of a watch that the token hides', async () => {
     const { connect, serve, settle } = setUp();
@@ -160,7 +185,7 @@ describe('a member', () => {
   });
 
   test('closes a leaf that does not read for 60 s, or is silent for 150 s', async () => {
-    const { voters, usage, connect, serve } = setUp();
+    const { voters, usedTotal, connect, serve } = setUp();
     serve(times(20, (i) => rowOf(`k${i}`)));
     const leaves = times(3, () => connect());
     leaves[0]?.call({ type: 'watch', range: ALL });
@@ -173,7 +198,7 @@ describe('a member', () => {
     expect(await after(60_000)).toEqual(['open', 'open', 'open']);
     expect(await after(90_000)).toEqual(['TooSlow', 'open', 'open']);
     expect(await after(1)).toEqual(['TooSlow', 'Silence', 'open']);
-    expect(usage).toEqual(noUsage());
+    expect(usedTotal()).toBe(0);
   });
 
   test('sends no queued rows after the token has ended, and closes an idle connection', async () => {
@@ -201,11 +226,11 @@ describe('a member', () => {
       { type: 'submit', id: 2, request: requestOf(1, new Uint8Array(VALUE_BYTES_MAX + 1)) },
     ],
   ])('closes a connection that sends %s', (_, message) => {
-    const { voters, usage, connect } = setUp();
+    const { voters, usedTotal, connect } = setUp();
     const leaf = connect();
     leaf.call(CALLS.wait);
     leaf.say(message);
-    expect([leaf.end.closeCode, voters.requests, usage]).toEqual(['Malformed', [], noUsage()]);
+    expect([leaf.end.closeCode, voters.requests, usedTotal()]).toEqual(['Malformed', [], 0]);
   });
 });
 

@@ -6,7 +6,7 @@ import { refusedWrites } from '../../src/accounts/index.ts';
 import { open as openPage } from '../../src/browser/open.ts';
 import { filesOf } from '../../src/files/index.ts';
 import { generateKey, issueToken, type OpenOptions, type Rule, type Store } from '../../src/index.ts';
-import { FileAllowance, UNFINISHED_MAX } from '../../src/node/file-allowance.ts';
+import { COPIES_MAX, FileAllowance } from '../../src/node/file-allowance.ts';
 import { eventually } from '../support/eventually.ts';
 import { contentsOf, digestOf, digestOfBlob, fileRecordsIn, openLeaf, openMember } from '../support/files.ts';
 import { fakeLocalStorage } from '../support/local-storage.ts';
@@ -82,10 +82,14 @@ test('unfinished uploads are limited in size and number, until they are freed', 
   expect(begin('4', 'a', 900_000)).toBe('WriteRefused');
   allowance.freed('1');
   allowance.admit('4', 'k', 900_000, { user: 'a', quotaBytes: 1_000_000 });
-  for (let i = 0; i < UNFINISHED_MAX; i++) allowance.admit(`b${i}`, 'k', 0, { user: 'b', quotaBytes: 1_000_000 });
-  expect(begin('last', 'b', 0)).toBe('Overloaded');
+  for (const copy of ['2', '3', '4']) allowance.freed(copy);
+  const admit = (copy: string, user: string) => allowance.admit(copy, 'k', 0, { user, quotaBytes: 10_000_000 });
+  for (let i = 0; i < COPIES_MAX; i++) admit(`b${i}`, 'b');
+  expect(codeThrown(() => admit('last', 'b'))).toBe('Overloaded');
   allowance.committed('b0');
-  allowance.admit('last', 'k', 0, { user: 'b', quotaBytes: 1_000_000 });
+  admit('last', 'b');
+  admit('first', 'c');
+  expect(codeThrown(() => admit('more', 'b'))).toBe('Overloaded');
 });
 
 test('a write rule judges the description of an upload', async () => {

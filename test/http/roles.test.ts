@@ -4,7 +4,6 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { callerOf } from '../../src/http/callers.ts';
 import { ROUTES } from '../../src/http/routes.ts';
 import { NEEDS, type Route } from '../../src/http/route.ts';
-import { Slots } from '../../src/http/slots.ts';
 import { createToken } from '../../src/auth/issuer.ts';
 import type { TokenMode } from '../../src/auth/token.ts';
 import { generateKey, open, type OpenOptions, type Store } from '../../src/index.ts';
@@ -157,40 +156,6 @@ describe('a token', () => {
     expect(await add(bearer(tokens['users']))).toBe(2);
     expect(await add(bearer(tokens['write']))).toBe(3);
     for (const headers of [{}, bearer(tokens['users']), bearer(tokens['write'])]) expect(await add(headers)).toBe(3);
-  });
-
-  test('has a quarter of what can be under way, and those on this machine all of it', () => {
-    const slots = new Slots();
-    const of = (id: string) =>
-      ({ mode: 'read', prefixes: null, token: { id, mode: 'read', prefixes: [''], expiresMs: null } }) as const;
-    const first = Array.from({ length: 256 }, () => slots.take('request', of('a')));
-    const overloaded = expect.objectContaining({ code: 'Overloaded' });
-    expect(() => slots.take('request', of('a'))).toThrow(overloaded);
-    slots.take('stream', of('a'));
-    for (let i = 0; i < 256; i++) slots.take('request', of('b'));
-    const owner = { mode: 'admin', prefixes: null, token: null } as const;
-    for (let i = 0; i < 512; i++) slots.take('request', owner);
-    expect(() => slots.take('request', owner)).toThrow(overloaded);
-    expect(() => slots.take('request', of('c'))).toThrow(overloaded);
-    for (const slot of first) {
-      slots.end(slot);
-      slots.end(slot);
-    }
-    for (let i = 0; i < 256; i++) slots.take('request', of('a'));
-    expect(() => slots.take('request', owner)).toThrow(overloaded);
-  });
-
-  test('shares that quarter with the other tokens of its user', () => {
-    const slots = new Slots();
-    const take = (id: string, user: string) =>
-      slots.take('request', {
-        mode: 'read',
-        prefixes: null,
-        token: { id, user, mode: 'read', prefixes: [''], expiresMs: 1 },
-      });
-    for (let i = 0; i < 256; i++) take(`${i}`, 'ann');
-    expect(() => take('new', 'ann')).toThrow(expect.objectContaining({ code: 'Overloaded' }));
-    expect(() => take('new', 'bob')).not.toThrow();
   });
 });
 

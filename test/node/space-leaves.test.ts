@@ -312,22 +312,3 @@ test('a space that was only looked at stops counting against spacesMax when its 
   await until(() => member.status().spaceLeaves?.attached === 0);
   expect(await outcomeOf(write())).toBe('ok');
 });
-
-test('one user keeps at most a quarter of the loaded spaces open', async () => {
-  const [member] = await cluster(1, { limits: { loadedMax: 4 } });
-  const tokenOf = (user: string): string => issueToken(key, { user, spaces: [{ prefix: 'team:', mode: 'read' }] });
-  const statusOf = async (user: string, space: string, timeoutMs = 30_000): Promise<number> => {
-    const headers = { authorization: `Bearer ${tokenOf(user)}` };
-    const response = await fetch(`${member.address}/v1/spaces/${space}/keys/a?timeoutMs=${timeoutMs}`, { headers });
-    await response.text();
-    return response.status;
-  };
-  const leaf = await openLeaf(member, 'team:1', { token: tokenOf('ann') });
-  await leaf.synced();
-  expect(await statusOf('ann', 'team:1')).toBe(404);
-  expect(await statusOf('ann', 'team:2', 1)).toBe(503);
-  expect(await statusOf('bob', 'team:2')).toBe(404);
-  await leaf.close();
-  await until(() => member.status().spaceLeaves?.attached === 0);
-  expect(await statusOf('ann', 'team:2')).toBe(404);
-});

@@ -9,14 +9,17 @@
  * Opening a space stores nothing, so a request that only reads never creates one.
  */
 import { HearsayError } from '../../../crdts/error.ts';
-import type { ApiSpaces } from '../api-spaces.ts';
-import { type Answer, isWrite } from '../route.ts';
+import type { ApiSpaces, SpaceUser } from '../api-spaces.ts';
+import { type Answer, isWrite, type Route } from '../route.ts';
+import type { Slot } from '../slots.ts';
 import { type Forwarding, forward, spaceUnavailable } from './forwarding.ts';
 
 /** The interval at which a watch checks that this member still serves its space. */
 const HOLDER_CHECK_MS = 1_000;
 
 export interface SpaceRequest extends Forwarding {
+  /** Undefined for an in-process call. */
+  readonly slot: Slot | undefined;
   /** Whether another member has forwarded the request. */
   readonly isForwarded: boolean;
   /** Whether the store has write rules. */
@@ -61,10 +64,11 @@ function storeHint(request: SpaceRequest): Promise<Answer> {
 }
 
 /** Keeps the space open until the handler has returned, or its stream has ended. */
-async function answerHere({ spaces, space, route, call }: SpaceRequest, isHint: boolean): Promise<Answer> {
+async function answerHere({ spaces, space, route, call, slot }: SpaceRequest, isHint: boolean): Promise<Answer> {
   const outer = call.signal();
   const { token } = call.caller;
-  const opened = await spaces.open(space, { timeoutMs: call.query.number('timeoutMs'), signal: outer }, token?.user);
+  const wait = { timeoutMs: call.query.number('timeoutMs'), signal: outer };
+  const opened = await spaces.open(space, wait, slot && spaceUserOf(slot, route));
   const release = (): void => opened.release();
   const isStream = route.answer.type === 'events' || route.answer.type === 'bytes';
   const life = isStream ? new StreamLife(outer, release) : undefined;
@@ -82,6 +86,13 @@ async function answerHere({ spaces, space, route, call }: SpaceRequest, isHint: 
   } finally {
     if (life === undefined) release();
   }
+}
+
+function spaceUserOf(slot: Slot, route: Route): SpaceUser {
+  const text = 'The member needed the room of this space for another user. The write may have been applied.';
+  const revoke = (reason: Error): void =>
+    slot.abort(isWrite(route) ? new HearsayError('OutcomeUnknown', text) : reason);
+  return { user: slot.user, revoke };
 }
 
 /** False too if the space was deleted, spaces are off here, or the store has closed. Errors with `thrown` codes pass. */

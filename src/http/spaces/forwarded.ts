@@ -1,5 +1,6 @@
 /** The holder's side of a forwarded request (forwarding.ts): reads it from its tunnel, and writes the response. */
 import { HearsayError } from '../../../crdts/error.ts';
+import { userOf } from '../../cluster/fair-share.ts';
 import { pump } from '../events.ts';
 import { problemOf } from '../problem.ts';
 import { jsonText, type Reply } from '../reply.ts';
@@ -29,6 +30,7 @@ export async function readRequest(tunnel: Tunnel): Promise<Received | undefined>
   if (first?.type !== REQUEST) return undefined;
   const request = jsonOf<ForwardedRequest>(first);
   if (request.body === undefined) return { request, body: undefined };
+  tunnel.readFor(userOf(request.token));
   const second = await tunnel.read();
   return second && { request, body: { ...request.body, bytes: second.bytes } };
 }

@@ -10,6 +10,7 @@
  *     type bytes      the last piece of a message of this type
  */
 import { HearsayError } from '../../../crdts/error.ts';
+import { type Claim, FairShare, OWNER_USER } from '../../cluster/fair-share.ts';
 import type { Channel } from '../../spaces/contract.ts';
 
 const [MORE, CREDIT] = [0, 1];
@@ -21,7 +22,7 @@ const OVERHEAD_BYTES = 100;
 /** The limit on messages of several pieces that the tunnels of this process hold for their readers. */
 const HELD_BYTES_MAX = 64 * 2 ** 20;
 
-let heldBytes = 0;
+const held = new FairShare(HELD_BYTES_MAX);
 
 export interface Message {
   /** 2–255. */
@@ -41,13 +42,19 @@ export class Tunnel {
   /** Received, and not yet credited to the other side. `#takenBytes` of them have been read. */
   #receivedBytes = 0;
   #takenBytes = 0;
-  #heldBytes = 0;
+  #held: Claim = held.claim(OWNER_USER);
   #waiters: (() => void)[] = [];
 
   constructor(channel: Channel) {
     this.#channel = channel;
     channel.onMessage = (bytes) => this.#received(Buffer.from(bytes));
     channel.onClose = (code) => this.#closed(code);
+  }
+
+  /** Counts the messages that are read from now on against this user's share. */
+  readFor(user: string): void {
+    this.#held.release();
+    this.#held = held.claim(user);
   }
 
   /** Resolves to false if the channel closed before the whole message was sent. Await it before the next call. */
@@ -65,7 +72,7 @@ export class Tunnel {
 
   /** Returns undefined once the channel has closed and all its messages have been read. Throws `Overloaded`. */
   async read(): Promise<Message | undefined> {
-    this.#hold(-this.#heldBytes);
+    this.#held.release();
     const parts: Buffer[] = [];
     for (;;) {
       while (this.#pieces.length === 0 && this.closedAs === undefined) await this.#change();
@@ -75,8 +82,7 @@ export class Tunnel {
       parts.push(piece.subarray(1));
       const type = piece.readUInt8(0);
       if (type !== MORE) return { type, bytes: Buffer.concat(parts) };
-      this.#hold(piece.length);
-      if (heldBytes > HELD_BYTES_MAX)
+      if (!this.#held.take(piece.length))
         throw new HearsayError('Overloaded', 'Too many large forwarded messages are in progress. Try again later.');
     }
   }
@@ -84,7 +90,7 @@ export class Tunnel {
   /** Drops what is unread. The other side still gets what was written. Both sides must call it. Idempotent. */
   close(code: string): void {
     this.#pieces.length = 0;
-    this.#hold(-this.#heldBytes);
+    this.#held.release();
     this.#channel.close(code, 'The forwarded request has ended.');
     this.#closed(code);
   }
@@ -109,11 +115,6 @@ export class Tunnel {
     this.#receivedBytes -= this.#takenBytes;
     this.#takenBytes = 0;
     this.#channel.send(message);
-  }
-
-  #hold(bytes: number): void {
-    heldBytes += bytes;
-    this.#heldBytes += bytes;
   }
 
   #closed(code: string): void {

@@ -8,10 +8,10 @@
  *
  * ⚑ leaf-serving: a leaf syncs only with a serving holder. A pending one may lack data, and may never become ready.
  *
- * Limits: the port limits the connections that it accepts. A holder takes relayed leaves only while it has fewer than
- * `connectionsMax` leaves of spaces in all.
+ * Limits: the port limits the connections that it accepts. A holder also takes up to `connectionsMax` relayed leaves.
  */
 import { HearsayError } from '../../../crdts/error.ts';
+import { FairShare, userOf } from '../../cluster/fair-share.ts';
 import { grantIn, spaceNotCovered } from '../../cluster/space-grants.ts';
 import { checkSpaceName } from '../../cluster/space-name.ts';
 import type { ListedLeaf } from '../../http/running-node.ts';
@@ -66,6 +66,8 @@ export class SpaceLeafServer {
   readonly #spaces: MemberSpaces;
   readonly #config: Config;
   readonly #admission: LeafAdmission;
+  /** The leaves that other members relay to this one. */
+  readonly #tunnels: FairShare;
   /** The connections that are waiting or relayed. The others belong to the replicas of their spaces. */
   readonly #own = new Set<Connection>();
 
@@ -73,6 +75,7 @@ export class SpaceLeafServer {
     this.#node = node;
     this.#spaces = spaces;
     this.#config = config;
+    this.#tunnels = new FairShare(config.listen?.connectionsMax ?? CONNECTIONS_DEFAULT);
     this.#admission = new LeafAdmission(node, config.key, config.logger, (connection) => this.#admitted(connection));
     spaces.onTunnel('leaf', (tunnel, header) => this.#tunnelled(tunnel, header));
   }
@@ -98,17 +101,15 @@ export class SpaceLeafServer {
   }
 
   #tunnelled(tunnel: Channel, header: Uint8Array): void {
-    this.#hold(tunnel);
+    const visitor = decodeVisitor(header);
+    if (visitor === null) return tunnel.close('Malformed', 'The relay sent an invalid description of a leaf.');
+    const text = `The holder of the space has reached its limit of ${this.#tunnels.limit} leaves.`;
+    const refuse = (): void => tunnel.close('Overloaded', text);
+    const claim = this.#tunnels.claim(userOf(visitor.proof?.grant), refuse);
+    if (!claim.take()) return refuse();
+    this.#hold(tunnel, () => claim.release());
     expectSilence(tunnel);
-    void this.#serve(tunnel, () => {
-      const visitor = decodeVisitor(header);
-      if (visitor === null) throw new HearsayError('Malformed', 'The relay sent an invalid description of a leaf.');
-      const limit = this.#config.listen?.connectionsMax ?? CONNECTIONS_DEFAULT;
-      if (this.#visits.size + this.#relayedCount < limit) return [visitor, null];
-      throw new HearsayError('Overloaded', `The holder of the space has reached its limit of ${limit} leaves.`, {
-        limit,
-      });
-    });
+    void this.#serve(tunnel, () => [visitor, null]);
   }
 
   #hold(connection: Connection, closed?: () => void): void {
@@ -201,9 +202,10 @@ export class SpaceLeafServer {
     this.#visits.add(visit);
     inner.onProgress = () => outer.onProgress?.();
     inner.onMessage = (bytes) => (isAnswered ? outer.onMessage(bytes) : inner.close(...TOO_EARLY));
+    const { onClose } = inner;
     inner.onClose = (...values) => {
       this.#visits.delete(visit);
-      this.#own.delete(inner);
+      onClose(...values);
       outer.onClose(...values);
     };
     visit.attached = await this.#spaces.attachLeaf(space, outer, proof && { ...proof, role: 'leaf' });

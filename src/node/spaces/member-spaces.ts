@@ -2,6 +2,7 @@
 import { setMaxListeners } from 'node:events';
 import { PATHS_END } from '../../../crdts/engine.ts';
 import { HearsayError, hasCode } from '../../../crdts/error.ts';
+import { userOf } from '../../cluster/fair-share.ts';
 import type { Grant, Proven } from '../../cluster/grants.ts';
 import { isCurrent } from '../../cluster/membership.ts';
 import { checkSpaceName, SPACE_NAME_BYTES_MAX, spaceDeleted } from '../../cluster/space-name.ts';
@@ -13,6 +14,7 @@ import type {
   SpaceChange,
   SpaceRoute,
   SpacesWait,
+  SpaceUser,
   TunnelKind,
 } from '../../http/api-spaces.ts';
 import type { Finding } from '../../inspect/verify.ts';
@@ -30,10 +32,10 @@ import { QUORUM_TIMEOUT_MS } from '../limits.ts';
 import { type Node, now } from '../node.ts';
 import type { Driver } from './driver.ts';
 import { NameWatch } from './name-watch.ts';
+import { OpenSpaces } from './open-spaces.ts';
 import { type AcceptTunnel, headerOf } from './tunnels.ts';
 import type { AttachedLeaf, ClusterSource, MemberSpacesOptions, NodeCopy } from './contract.ts';
 import { RunningSpaces, SLOW_TIMEOUT_MS } from './running-spaces.ts';
-import { UserPins } from './user-pins.ts';
 
 export class MemberSpaces implements ApiSpaces {
   readonly running: RunningSpaces;
@@ -41,14 +43,12 @@ export class MemberSpaces implements ApiSpaces {
   isLeaving = false;
   readonly #options: MemberSpacesOptions;
   readonly #node: Node;
-  /** The number of pins by name. */
-  readonly #pins = new Map<string, number>();
-  readonly #userPins: UserPins;
+  readonly #open: OpenSpaces;
 
   constructor(options: MemberSpacesOptions) {
     this.#options = options;
     this.#node = options.node;
-    this.#userPins = new UserPins(options.limits.loadedMax);
+    this.#open = new OpenSpaces(options.limits.loadedMax);
     this.running = new RunningSpaces(options);
   }
 
@@ -183,7 +183,7 @@ export class MemberSpaces implements ApiSpaces {
   /** The stored guest copies that stay because handles use them. */
   #pinnedGuestCount(): number {
     const isGuest = (name: string): boolean => this.quorumsOf(name)?.listed.has(this.#node.id) === false;
-    return [...this.#pins.keys()].filter((name) => isGuest(name) && this.has(name)).length;
+    return [...this.#open.names()].filter((name) => isGuest(name) && this.has(name)).length;
   }
 
   // ---------------------------------------------------------------- one space
@@ -215,7 +215,7 @@ export class MemberSpaces implements ApiSpaces {
     this.running.on().call((machine, at) => machine.countCreation(name, grant, at));
   }
 
-  async open(name: string, options: SpacesWait = {}, user?: string): Promise<ApiSpace> {
+  async open(name: string, options: SpacesWait = {}, user?: SpaceUser): Promise<ApiSpace> {
     checkOptions(options);
     return this.#pin(name, { ...options, user }, (copy, release) => copy.open(release));
   }
@@ -227,7 +227,8 @@ export class MemberSpaces implements ApiSpaces {
    */
   attachLeaf(name: string, connection: Connection, proven: Proven | undefined): Promise<AttachedLeaf> {
     const grant = proven?.grant;
-    return this.#pin(name, { user: grant?.user }, (copy, release) => {
+    const revoke = ({ message }: Error): void => connection.close('Overloaded', message);
+    return this.#pin(name, { user: { user: userOf(grant), revoke } }, (copy, release) => {
       if (!this.running.on().machine.isServing(name))
         throw new HearsayError('HoldersChanged', 'This member does not serve the space now. Connect again.');
       if (grant !== undefined) this.countCreation(name, grant);
@@ -244,7 +245,7 @@ export class MemberSpaces implements ApiSpaces {
   /** Loads a space, and calls `use` before anything else can happen to it. If `use` throws, the pin is released. */
   async #pin<Result>(
     name: string,
-    options: SpacesWait & { readonly user?: string | undefined },
+    options: SpacesWait & { readonly user?: SpaceUser | undefined },
     use: (copy: NodeCopy, release: () => void) => Result,
   ): Promise<Result> {
     checkSpaceName(name);
@@ -252,36 +253,37 @@ export class MemberSpaces implements ApiSpaces {
     const driver = await this.running.whenOn(options);
     let result: Result | undefined;
     let refusal: unknown;
+    // The room is kept between attempts. Otherwise the user who lost it could take it back before its space is unloaded.
+    let leave: (() => void) | undefined;
     const attempt = (): boolean => {
-      let release: (() => void) | undefined;
+      let unpin: (() => void) | undefined;
       try {
-        if (user !== undefined) this.#userPins.check(user, name);
+        leave ??= this.#open.enter(name, user);
         const pin = driver.call((machine, at) => machine.pin(name, at));
-        this.#countPin(name, user, 1);
-        release = () => {
-          this.#countPin(name, user, -1);
+        unpin = () => {
           driver.machine.setNow(now());
           pin.release();
         };
-        result = use(pin.running as NodeCopy, release);
+        result = use(pin.running as NodeCopy, () => {
+          leave?.();
+          unpin?.();
+        });
         return true;
       } catch (error) {
-        release?.();
+        unpin?.();
         if (!hasCode(error, ['Overloaded'])) throw error;
         refusal = error;
         return false;
       }
     };
-    if (await this.running.until(attempt, { timeoutMs, signal })) return result as Result;
-    driver.machine.countOverload();
-    throw refusal;
-  }
-
-  #countPin(name: string, user: string | undefined, change: 1 | -1): void {
-    const count = (this.#pins.get(name) ?? 0) + change;
-    if (count > 0) this.#pins.set(name, count);
-    else this.#pins.delete(name);
-    if (user !== undefined) this.#userPins.add(user, name, change);
+    try {
+      if (await this.running.until(attempt, { timeoutMs, signal })) return result as Result;
+      driver.machine.countOverload();
+      throw refusal;
+    } catch (error) {
+      leave?.();
+      throw error;
+    }
   }
 
   tunnel(node: string, kind: TunnelKind, header: Uint8Array): Channel | undefined {

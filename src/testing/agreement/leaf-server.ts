@@ -2,7 +2,7 @@
 import { HearsayError } from '../../../crdts/error.ts';
 import type { Grant } from '../../cluster/grants.ts';
 import type { Gateway } from '../../coordination/gateway.ts';
-import { AgreementSession, noUsage } from '../../node/agreement-session.ts';
+import { AgreementSession, memberLimits } from '../../node/agreement-session.ts';
 import { silent } from '../../node/logger.ts';
 import type { RowRange, ViewedRows } from '../../protocol/agreement.ts';
 import type { Connection } from '../../transport/contract.ts';
@@ -21,7 +21,7 @@ export function serveLeaf(member: Member, connection: Connection, grant: Grant, 
       error: (fields: object) => timeline.fail(new SimulationFailure('Crashed', JSON.stringify(fields))),
     },
     nowMs: () => member.computer.now().monoMs,
-    usage: noUsage(),
+    limits: memberLimits(),
     refusalOf: () => undefined,
   };
   const watcher = (): void => {
@@ -30,8 +30,8 @@ export function serveLeaf(member: Member, connection: Connection, grant: Grant, 
   const session = new AgreementSession(connection, grant, parts, () => {
     timeline.woke();
     member.watchers.delete(watcher);
-    if (Object.values(parts.usage).some((amount) => amount !== 0))
-      timeline.fail(new SimulationFailure('UsageLeaked', `A closed session uses ${JSON.stringify(parts.usage)}.`));
+    for (const [what, { used }] of Object.entries(parts.limits))
+      if (used !== 0) timeline.fail(new SimulationFailure('UsageLeaked', `A closed session uses ${used} of ${what}.`));
   });
   member.watchers.add(watcher);
 }
