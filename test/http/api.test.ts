@@ -4,7 +4,7 @@ import { IncomingMessage, ServerResponse } from 'node:http';
 import { connect, type Socket } from 'node:net';
 import { Duplex } from 'node:stream';
 import fc from 'fast-check';
-import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { HearsayError } from '../../crdts/error.ts';
 import { createApi } from '../../src/http/api.ts';
 import { isOnThisMachine, isOwnHost, refusalOfUpgrade } from '../../src/http/browsers.ts';
@@ -522,11 +522,22 @@ describe('watching', () => {
     expect(warnings).toEqual([]);
   });
 
-  test('a client that goes is forgotten', async () => {
-    const events = new EventReader(node, '/v1/watch');
+  test('a client that disconnects leaves neither its slot nor its watch behind', async () => {
+    const meter = new HttpMeter();
+    const attach = vi.spyOn(meter, 'attach');
+    const own = await startApi({ meter });
+    onTestFinished(() => own.close());
+    const watch = vi.spyOn(own.store, 'watch');
+    const held = () => ({
+      slots: attach.mock.calls[0]?.[0].streams(),
+      watches: watch.mock.calls.filter(([, { signal }]) => !signal.aborted).length,
+    });
+    const events = new EventReader(own, '/v1/watch');
     await events.status;
+    expect(held()).toEqual({ slots: 1, watches: 1 });
     events.close();
-    await node.api.close();
+    // The API is still open. Closing it would end every stream, and hide a leak.
+    await eventually(() => expect(held()).toEqual({ slots: 0, watches: 0 }));
   });
 });
 
