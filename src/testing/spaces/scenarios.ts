@@ -431,15 +431,21 @@ async function lostDeletion(world: World): Promise<void> {
 async function lostRemoval(world: World): Promise<void> {
   const [a] = await begin(world, 1, 1);
   const leaf = world.addLeaf(SPACE);
-  await isWritten(world, a, set, 'quorum');
+  leaf.copy.write(set);
   await world.sleep(2 * STEP_MS);
   const backup = a.machine.disk.backup();
-  leaf.copy.write(set);
+  leaf.copy.write((store) => store.register('x').set(2));
   await world.sleep(2 * STEP_MS);
   await isWritten(world, a, remove, 'quorum');
   await world.sleep(2 * STEP_MS);
   await hasNoTombstone(world, leaf);
   world.rollBack(a, backup);
+  a.start();
+  const { actor, n } = world.ledgerOf(SPACE).writes[1] as Write;
+  await must(
+    'the leaf completes its round',
+    world.until(() => a.machine.disk.clockOf(SPACE).has(actor, n), 2_000),
+  );
 }
 
 /** Ends a cluster with one write. Returns the write, and a restored disk: it has no settings and no holder lists. */
