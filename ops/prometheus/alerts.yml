@@ -136,7 +136,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} sees the agreement leader change often"
       - alert: HearsayAgreementAlmostFull
-        expr: max by (job) (hearsay_agreement_table_bytes / hearsay_agreement_table_limit_bytes) > 0.8
+        expr: max by (job) (hearsay_agreement_table_bytes / hearsay_agreement_table_limit_bytes) > 0.7
         for: 5m
         labels: { severity: ticket }
         annotations:

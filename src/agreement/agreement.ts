@@ -4,7 +4,7 @@
  *
  *     lane, messages           bytes on a link
  *     voter, election          promises, accepted tables, and who leads
- *     leader                   steps, with replication, timers, waiters and voter-changes
+ *     leader                   steps, with replication, expiries, waiters and voter-changes
  *     founder                  `init` and `recover`
  *     router, calls            the way to the leader, and the calls that take it
  *     view, view-feed          decided rows on every member
@@ -168,6 +168,10 @@ export class Agreement implements AgreementMachine {
     return this.#member.isPeerLeaving(node);
   }
 
+  setPeerClocks(offsetsMs: readonly number[]): void {
+    this.#member.wallClocks.setPeers(offsetsMs);
+  }
+
   tick(now: Now): void {
     this.#setTime(now);
     const member = this.#member;
@@ -213,9 +217,10 @@ export class Agreement implements AgreementMachine {
     return this.#member.isOn || this.#calls.hasCommands;
   }
 
-  #setTime({ monoMs }: Now): void {
+  #setTime(now: Now): void {
     const member = this.#member;
-    member.nowMs = Math.max(member.nowMs, monoMs);
+    member.nowMs = Math.max(member.nowMs, now.monoMs);
+    member.wallClocks.setOwn(now);
     const lateMs = member.nowMs - this.#beatMs;
     if (lateMs <= member.timeoutMs / BEATS_PER_TIMEOUT) return;
     // This process was paused or busy, and has not read what arrived meanwhile. That time is not its peers' silence.

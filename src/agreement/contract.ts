@@ -139,6 +139,8 @@ export interface AgreementMachine {
   /** A member that is leaving the cluster is not made a voter. The leader learns this before any later call. */
   setLeaving(isLeaving: boolean): void;
   isPeerLeaving(node: string): boolean;
+  /** For each connected member, its wall time minus this member's monotonic time. Call it before each `tick`. */
+  setPeerClocks(offsetsMs: readonly number[]): void;
   tick(now: Now): void;
   /** Infinity while agreement is off. */
   nextTickMs(): number;

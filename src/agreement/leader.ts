@@ -9,6 +9,8 @@
 import type { AgreementRequest, Answer, RowChange } from '../protocol/agreement.ts';
 import type { Pending } from './calls.ts';
 import type { Proposal } from './election.ts';
+import { Expiries } from './expiries.ts';
+import { LeaseWaiters } from './lease-waiters.ts';
 import type { Member, Peer } from './member.ts';
 import type { Call, MessageOf } from './messages.ts';
 import { isQuorum, isVoter } from './quorum.ts';
@@ -17,11 +19,10 @@ import { Rows } from './table-rows.ts';
 import { Table } from './table.ts';
 import { compareBallots, EPOCH_REVISIONS } from './terms.ts';
 import type { Ballot, Head, VoterName, VoterSet } from './terms.ts';
-import { Timers } from './timers.ts';
 import { VoterChanges } from './voter-changes.ts';
 import { Waiters } from './waiters.ts';
 
-/** A step takes at most this many requests and this many expiries, and stops after this many bytes of values. */
+/** A step takes at most this many requests, and stops after this many bytes of values. */
 const STEP_ROWS_MAX = 1024;
 const STEP_BYTES_MAX = 2 ** 19;
 /** The leader's own disk may fall this many steps behind the other voters. */
@@ -44,9 +45,12 @@ export class Leader {
   readonly #publish: () => void;
   readonly #replication: Replicator;
   readonly #changes: VoterChanges;
-  readonly #timers = new Timers();
+  readonly #expiries: Expiries;
   readonly #waiters = new Waiters();
+  readonly #leaseWaiters = new LeaseWaiters();
   readonly #inbox = new Map<Pending, AgreementRequest>();
+  /** The requests for a lease that is kept for a waiter. They return to the inbox when its turn has ended. */
+  readonly #deferred = new Map<Pending, AgreementRequest>();
   /** The head of its last step. */
   #head: Head;
   #step: Step | null = null;
@@ -60,13 +64,14 @@ export class Leader {
     this.#publish = publish;
     this.#replication = new Replicator(member);
     this.#changes = new VoterChanges(member, this.#replication);
+    this.#expiries = new Expiries(member);
     this.#progressMs = member.nowMs;
     this.#head = proposal;
     // ⚑ agreed-first
     const sets = proposal.sets;
     if (proposal.origin === undefined) this.#begin(sets);
     else this.#found(proposal.origin.source);
-    for (const row of member.voter.table.timedRows()) this.#timers.set(row, row, member.nowMs);
+    this.#expiries.inherit();
   }
 
   get founding(): string {
@@ -75,7 +80,7 @@ export class Leader {
 
   /** When the next lease, claim or delay ends, unless a step is in the way. */
   get dueMs(): number {
-    return this.#isBusy ? Infinity : this.#timers.dueMs;
+    return this.#isBusy ? Infinity : this.#expiries.dueMs;
   }
 
   get #isBusy(): boolean {
@@ -83,7 +88,11 @@ export class Leader {
   }
 
   take(pending: Pending, call: Exclude<Call, { type: 'recover' }>): void {
-    if (call.type === 'wait') return this.#waiters.add(pending, call, this.#member.voter.table);
+    const { voter, nowMs } = this.#member;
+    if (call.type === 'wait') {
+      if (call.kind === 'lease') return this.#leaseWaiters.add(pending, call.name, call.after, voter.table, nowMs);
+      return this.#waiters.add(pending, call, voter.table);
+    }
     if (call.type === 'voters') {
       this.#changes.ask(pending, call.voters);
       this.#isStepWanted = true;
@@ -91,12 +100,12 @@ export class Leader {
     }
     // ⚑ agreed-alone: reads wait for a step too.
     this.#inbox.set(pending, call.request);
-    pending.onEnd = () => this.#inbox.delete(pending);
+    pending.onEnd = () => this.#inbox.delete(pending) || this.#deferred.delete(pending);
   }
 
   /** Begins the next step if there is work, and sends the voters what they lack. */
   pump(): void {
-    const hasWork = this.#inbox.size > 0 || this.#isStepWanted || this.#timers.dueMs <= this.#member.nowMs;
+    const hasWork = this.#inbox.size > 0 || this.#isStepWanted || this.#expiries.dueMs <= this.#member.nowMs;
     if (!this.#isBusy && (hasWork || this.#head.sets.length > 1 || this.#changes.ready !== null)) {
       this.#begin(this.#nextSets());
     }
@@ -122,6 +131,8 @@ export class Leader {
     else this.review();
     if (this.resignation !== null) return;
     this.#waiters.beat(member.voter.table);
+    this.#reviewLeases([]);
+    this.#expiries.beat();
     for (const peer of member.peers.values()) {
       member.offer(peer, { type: 'beat', ballot: this.ballot, wantsReply: this.#replication.replicas.has(peer) });
     }
@@ -164,9 +175,20 @@ export class Leader {
     for (const [pending] of this.#step?.answers ?? []) pending.answer({ type: 'lost' });
     this.#step = null;
     const answer: Answer = { type: 'unavailable', reason: `The leader resigned: ${reason}.` };
-    for (const pending of this.#inbox.keys()) pending.answer(answer);
+    for (const pending of [...this.#inbox.keys(), ...this.#deferred.keys()]) pending.answer(answer);
     this.#waiters.wakeAll();
+    this.#leaseWaiters.wakeAll();
     this.#changes.resign();
+  }
+
+  #reviewLeases(changes: readonly RowChange[]): void {
+    const { voter, nowMs } = this.#member;
+    this.#leaseWaiters.review(changes, voter.table, nowMs);
+    for (const [pending, request] of this.#deferred) {
+      if (this.#leaseWaiters.defers(request, voter.table)) continue;
+      this.#deferred.delete(pending);
+      this.#inbox.set(pending, request);
+    }
   }
 
   #discardSelf(): void {
@@ -202,26 +224,28 @@ export class Leader {
   }
 
   #begin(sets: readonly VoterSet[]): void {
-    const { voter, nowMs } = this.#member;
+    const { voter, wallClocks, nowMs } = this.#member;
     const { table } = voter;
-    table.advance();
-    for (let count = 0; count < STEP_ROWS_MAX; count++) {
-      const row = this.#timers.takeDue(nowMs);
-      if (row === null) break;
-      table.expire(row);
-    }
+    // The latest plausible time, so that a doubt makes a delay longer and not shorter.
+    table.advance(wallClocks.at(nowMs).latestMs);
+    this.#expiries.run();
     const answers: [Pending, Answer][] = [];
     let bytes = 0;
     for (const [pending, request] of this.#inbox) {
       this.#inbox.delete(pending);
+      if (this.#leaseWaiters.defers(request, table)) {
+        this.#deferred.set(pending, request);
+        continue;
+      }
       const answer = table.execute(request);
+      this.#leaseWaiters.executed(request, answer);
       answers.push([pending, answer]);
       if (answer.type === 'outcome' && answer.row !== null && answer.row.kind !== 'lease')
         bytes += answer.row.value.length;
       if (answers.length === STEP_ROWS_MAX || bytes > STEP_BYTES_MAX) break;
     }
     const changes = table.takeChanges();
-    for (const change of changes.rows) this.#timers.set(change, change.row, nowMs);
+    this.#expiries.changed(changes.rows);
     const head = this.#headOf(table, sets);
     voter.acceptOwn(head, changes);
     this.#propose({ head, rows: changes.rows, answers, votes: [] });
@@ -258,6 +282,7 @@ export class Leader {
     this.#moveView(step.head);
     for (const [pending, answer] of step.answers) pending.answer(answer);
     this.#waiters.wakeFor(step.rows, voter.table);
+    this.#reviewLeases(step.rows);
     this.#changes.decided(step.head);
     if (!isVoter(step.head.sets, voter.name)) this.resign('it is not a voter');
   }

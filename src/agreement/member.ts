@@ -7,6 +7,7 @@ import { message } from './messages.ts';
 import type { Message, State } from './messages.ts';
 import { View } from './view.ts';
 import { Voter } from './voter.ts';
+import { WallClocks } from './wall-clocks.ts';
 import { encode } from './wire.ts';
 
 /** Another member's process, at the other end of a link. */
@@ -32,6 +33,7 @@ export class Member {
   readonly voter: Voter;
   readonly foundings = new Foundings();
   readonly view: View;
+  readonly wallClocks = new WallClocks();
   readonly peers = new Map<LinkId, Peer>();
   readonly counts = { elections: 0, steps: 0, leaders: 0, malformed: 0, refusals: 0 };
   /** The effects other than `send`, `persist` and `view` that have not been taken. */
@@ -42,6 +44,7 @@ export class Member {
   constructor(options: MachineOptions) {
     this.options = options;
     this.nowMs = options.now.monoMs;
+    this.wallClocks.setOwn(options.now);
     this.timeoutMs = options.isWan ? 2000 : 500;
     this.voter = new Voter(options);
     this.view = new View(options.view, this.foundings);

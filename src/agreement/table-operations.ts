@@ -1,5 +1,8 @@
 /** What each operation does to its row. These functions change nothing: the table stores their results. */
+import { CLAIM_EXPIRED } from '../protocol/agreement.ts';
 import type { AgreedRow, JobRow, LeaseRow, Operation, RowId } from '../protocol/agreement.ts';
+import { dueNote, expiredNote, expiredTokenOf } from './job-notes.ts';
+import { EPOCH_REVISIONS } from './terms.ts';
 
 export type Write = Exclude<Operation, { type: 'read' }>;
 
@@ -21,8 +24,8 @@ export function targetOf(operation: Exclude<Operation, { type: 'claim' }>): RowI
 export const timeoutOf = (row: AgreedRow | null): number | null =>
   row === null || row.kind === 'key' || row.ttlMs === 0 ? null : row.ttlMs;
 
-/** Returns the result of `operation` at `revision`. `row` is its target, or for a claim the oldest ready job. */
-export function resultOf(operation: Write, row: AgreedRow | null, revision: number): Result {
+/** Returns the result of `operation` at `revision` and `wallMs`. `row` is the row that it applies to. */
+export function resultOf(operation: Write, row: AgreedRow | null, revision: number, wallMs: number | null): Result {
   const { name } = operation;
   switch (operation.type) {
     case 'put': {
@@ -39,17 +42,18 @@ export function resultOf(operation: Write, row: AgreedRow | null, revision: numb
       if (row !== null) return undefined;
       const { job, value, attemptsMax, delayMs } = operation;
       const fields = { job, value, added: revision, attempts: 0, attemptsMax, error: '' };
-      return { kind: 'job', name, version: revision, ...fields, ...waiting(delayMs) };
+      return { kind: 'job', name, version: revision, ...fields, ...waiting(delayMs, wallMs) };
     }
     default:
-      return row === null || row.kind === 'key' ? undefined : changed(operation, row, revision);
+      return row === null || row.kind === 'key' ? undefined : changed(operation, row, revision, wallMs);
   }
 }
 
-const waiting = (delayMs: number): Pick<JobRow, keyof typeof UNCLAIMED> =>
-  delayMs > 0 ? { ...UNCLAIMED, state: 'delayed', ttlMs: delayMs } : UNCLAIMED;
+/** Returns the fields of a job that is ready `delayMs` after `wallMs`. */
+export const waiting = (delayMs: number, wallMs: number | null): Pick<JobRow, keyof typeof UNCLAIMED> =>
+  delayMs > 0 ? { state: 'delayed', ttlMs: delayMs, token: 0, owner: dueNote(wallMs, delayMs) } : UNCLAIMED;
 
-function changed(operation: Write, row: LeaseRow | JobRow, version: number): Result {
+function changed(operation: Write, row: LeaseRow | JobRow, version: number, wallMs: number | null): Result {
   const job = row as JobRow;
   switch (operation.type) {
     case 'claim': {
@@ -64,10 +68,13 @@ function changed(operation: Write, row: LeaseRow | JobRow, version: number): Res
     case 'extend':
       return isHeld(row, operation.token) ? { ...row, version } : undefined;
     case 'release':
+      if (!isHeld(row, operation.token)) return undefined;
+      return row.kind === 'lease' ? null : { ...job, ...UNCLAIMED, version, attempts: job.attempts - 1 };
     case 'ack':
-      return isHeld(row, operation.token) ? null : undefined;
+      return isHeld(row, operation.token) || wasLastClaim(job, operation.token) ? null : undefined;
     case 'nack':
-      return isHeld(row, operation.token) ? failed(job, version, operation.delayMs, operation.error) : undefined;
+      if (!isHeld(row, operation.token)) return undefined;
+      return failed(job, version, operation.error, waiting(operation.delayMs, wallMs));
     default:
       return undefined;
   }
@@ -76,17 +83,24 @@ function changed(operation: Write, row: LeaseRow | JobRow, version: number): Res
 // ⚑ agreed-token
 const isHeld = (row: LeaseRow | JobRow, token: number): boolean => token > 0 && row.token === token;
 
-function failed(job: JobRow, version: number, delayMs: number, error: string): JobRow {
+/** A recovery may have lost later claims, so a token of an earlier epoch does not count. */
+function wasLastClaim(job: JobRow, token: number): boolean {
+  const isSameEpoch = Math.floor(token / EPOCH_REVISIONS) === Math.floor(job.version / EPOCH_REVISIONS);
+  // ⚑ agreed-late
+  return isSameEpoch && expiredTokenOf(job) === token;
+}
+
+function failed(job: JobRow, version: number, error: string, retry: ReturnType<typeof waiting>): JobRow {
   // ⚑ agreed-dead
   const isDead = job.attempts >= job.attemptsMax;
-  return { ...job, version, error, ...(isDead ? { ...UNCLAIMED, state: 'dead' } : waiting(delayMs)) };
+  return { ...job, version, error, ...(isDead ? { ...UNCLAIMED, state: 'dead' } : retry) };
 }
 
 /** Returns the row after its timeout has passed. */
 export function expired(row: AgreedRow, version: number): AgreedRow | null {
   if (row.kind !== 'job') return null;
   if (row.state === 'delayed') return { ...row, ...UNCLAIMED, version };
-  return failed(row, version, 0, 'The visibility timeout passed.');
+  return { ...failed(row, version, CLAIM_EXPIRED, UNCLAIMED), owner: expiredNote(row.token) };
 }
 
 /** Returns the row after a recovery. Its holder can neither renew nor release it, so it lasts until it expires. */

@@ -1,5 +1,5 @@
 /**
- * The agreement table: its rows, its revision, and the outcomes of recent writes. It knows nothing of voters or time.
+ * The agreement table: its rows, its revision, and the outcomes of recent writes. It has no voters and no timers.
  *
  *     leader:  execute / expire / advance / renumber … → takeChanges()
  *     voter:   apply(changes)
@@ -22,8 +22,9 @@ import type {
   TableChanges,
 } from '../protocol/agreement.ts';
 import { SortedList } from './sorted-list.ts';
-import { expired, renumbered, resultOf, targetOf, timeoutOf } from './table-operations.ts';
+import { expired, renumbered, resultOf, targetOf, timeoutOf, waiting } from './table-operations.ts';
 import type { Write } from './table-operations.ts';
+import { roomFor } from './table-room.ts';
 import { bytesOf, changeBytesOf, compareTexts, keyOf, Rows } from './table-rows.ts';
 
 export const OUTCOMES_MAX = 10_000;
@@ -48,12 +49,15 @@ export class Table {
   readonly #ready = new SortedList<Age, JobRow>(compareAges);
   /** The claimed jobs by token, so that a remembered claim need not name its job. */
   readonly #claimed = new Map<number, JobRow>();
+  readonly #queueBytes = new Map<string, number>();
   readonly #outcomes = new Map<string, Remembered>();
   /** The same outcomes, oldest first, from the index `#oldest`. */
   #history: Remembered[] = [];
   #oldest = 0;
   #revision = 0;
   #floor = 0;
+  /** The wall time of the current step. */
+  #wallMs: number | null = null;
   /** No key has been deleted after this revision. */
   #deletedAt = 0;
   /** What has happened since `takeChanges`. */
@@ -82,9 +86,13 @@ export class Table {
     return this.#rows;
   }
 
-  /** Raises the revision. The leader calls it once per step, so that a step without requests has its own stamp. */
-  advance(): void {
+  /**
+   * Raises the revision. The leader calls it once per step, so that a step without requests has its own stamp. The
+   * delays of that step start at `wallMs`.
+   */
+  advance(wallMs: number | null = null): void {
     this.#revision++;
+    this.#wallMs = wallMs;
   }
 
   /** Executes a valid request at most once. The answer must be held back until the step is decided. */
@@ -116,6 +124,14 @@ export class Table {
     if (row?.version !== timed.version || timeoutOf(row) === null) return false;
     this.#change(row, this.#fitted(row, expired(row, ++this.#revision)));
     return true;
+  }
+
+  /** Replaces a job's delay by one that starts in this step. Does nothing if the row has another version by now. */
+  redelay(delayed: RowId & { readonly version: number }, delayMs: number): void {
+    const row = this.#rows.get(delayed);
+    if (row?.kind !== 'job' || row.version !== delayed.version) return;
+    const next = { ...row, version: ++this.#revision, ...waiting(delayMs, this.#wallMs) };
+    this.#change(row, this.#overflows(row, next) ? { ...next, owner: '' } : next);
   }
 
   /**
@@ -195,9 +211,8 @@ export class Table {
   }
 
   #write(operation: Write): Remembered['result'] {
-    const isClaim = operation.type === 'claim';
-    const row = isClaim ? this.oldestReady(operation.name) : this.#rows.get(targetOf(operation));
-    const result = resultOf(operation, row, this.#revision);
+    const row = this.#rowFor(operation);
+    const result = resultOf(operation, row, this.#revision, this.#wallMs);
     if (result === undefined) return 'failed';
     const next = this.#fitted(row, result);
     if (this.#overflows(row, next)) return 'full';
@@ -206,19 +221,32 @@ export class Table {
     return 'done';
   }
 
-  #overflows(row: AgreedRow | null, next: AgreedRow | null): boolean {
-    const growth = bytesOf(next) - bytesOf(row);
-    return growth > 0 && this.#rows.bytes + growth > this.#bytesMax;
+  #rowFor(operation: Write): AgreedRow | null {
+    if (operation.type === 'claim') return this.oldestReady(operation.name);
+    // Tokens are unique, so a token is either that of a claim or that of a lease.
+    const claimed = operation.type === 'release' ? this.#claimed.get(operation.token) : undefined;
+    return claimed?.name === operation.name ? claimed : this.#rows.get(targetOf(operation));
   }
 
-  /** A full table must still work off its jobs, so it omits their owners and error texts instead of growing. */
+  #overflows(row: AgreedRow | null, next: AgreedRow | null): boolean {
+    const growth = bytesOf(next) - bytesOf(row);
+    if (next === null || growth <= 0) return false;
+    const queueBytes = (this.#queueBytes.get(next.name) ?? 0) + growth;
+    // ⚑ agreed-room
+    return this.#rows.bytes + growth > roomFor(next, row === null, queueBytes, this.#bytesMax);
+  }
+
+  /** A full table must still work off its jobs, so it omits their texts instead of growing, the less useful one first. */
   #fitted(row: AgreedRow | null, next: AgreedRow | null): AgreedRow | null {
-    return next?.kind === 'job' && this.#overflows(row, next) ? { ...next, owner: '', error: '' } : next;
+    if (row === null || next?.kind !== 'job' || !this.#overflows(row, next)) return next;
+    const shorter = next.state === 'claimed' ? { ...next, owner: '' } : { ...next, error: '' };
+    return this.#overflows(row, shorter) ? { ...next, owner: '', error: '' } : shorter;
   }
 
   #answer(operation: Operation, { revision, result }: Remembered): Answer {
     if (result === 'full') {
-      const message = `The agreement table is full (${this.#bytesMax} bytes). Delete keys, or finish or discard jobs.`;
+      const what = operation.type === 'enqueue' ? 'has no room for more jobs of this queue' : 'is full';
+      const message = `The agreement table ${what} (${this.#bytesMax} bytes in all). Delete keys, or finish or discard jobs.`;
       return { type: 'refused', code: 'AgreementFull', message };
     }
     const row = operation.type === 'claim' ? this.#claimed.get(revision) : this.#rows.get(targetOf(operation));
@@ -234,6 +262,11 @@ export class Table {
 
   #set(id: RowId, row: AgreedRow | null): void {
     const before = this.#rows.set(id, row);
+    if (id.kind === 'job') {
+      const bytes = (this.#queueBytes.get(id.name) ?? 0) + bytesOf(row) - bytesOf(before);
+      if (bytes > 0) this.#queueBytes.set(id.name, bytes);
+      else this.#queueBytes.delete(id.name);
+    }
     if (before?.kind === 'job') {
       if (before.state === 'ready') this.#ready.set(before, null);
       this.#claimed.delete(before.token);

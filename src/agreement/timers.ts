@@ -1,11 +1,13 @@
-/** The leader's timers for leases, claims and delays. They exist only in its memory, so a new leader starts them anew. */
+/** The leader's timers for leases, claims and delays. They exist only in its memory. See expiries.ts. */
 import type { AgreedRow, RowId } from '../protocol/agreement.ts';
 import { timeoutOf } from './table-operations.ts';
 import { keyOf } from './table-rows.ts';
 
-interface Timer {
+export interface Timer {
   readonly row: AgreedRow;
   readonly dueMs: number;
+  /** For a delay that an earlier leader began: its latest end. Otherwise null. */
+  readonly limitMs: number | null;
   /** Its position in the heap. */
   index: number;
 }
@@ -19,27 +21,40 @@ export class Timers {
     return this.#heap[0]?.dueMs ?? Infinity;
   }
 
-  /** Starts, restarts or stops the timer of a row that has changed. */
-  set(id: RowId, row: AgreedRow | null, nowMs: number): void {
-    if (id.kind === 'key') return;
-    const key = keyOf(id);
-    const before = this.#byRow.get(key);
-    if (before !== undefined) this.#remove(before);
-    const timeoutMs = timeoutOf(row);
-    if (row === null || timeoutMs === null) return;
-    // ⚑ agreed-timer
-    const dueMs = nowMs + timeoutMs;
-    const timer = { row, dueMs, index: this.#heap.length };
-    this.#byRow.set(key, timer);
-    this.#place(timer, timer.index);
+  all(): readonly Timer[] {
+    return this.#heap;
   }
 
-  /** Stops the earliest timer if it is due, and returns its row. */
-  takeDue(nowMs: number): AgreedRow | null {
+  /** Starts, restarts or stops the timer of a row that has changed. Returns the new timer, if any. */
+  set(id: RowId, row: AgreedRow | null, nowMs: number): Timer | null {
+    if (id.kind === 'key') return null;
+    const before = this.#byRow.get(keyOf(id));
+    if (before !== undefined) this.#remove(before);
+    const timeoutMs = timeoutOf(row);
+    if (row === null || timeoutMs === null) return null;
+    // ⚑ agreed-timer
+    const dueMs = nowMs + timeoutMs;
+    return this.#add(row, dueMs, null);
+  }
+
+  setInherited(row: AgreedRow, dueMs: number, limitMs: number): void {
+    this.set(row, null, 0);
+    this.#add(row, dueMs, limitMs);
+  }
+
+  /** Stops the earliest timer if it is due, and returns it. */
+  takeDue(nowMs: number): Timer | null {
     const first = this.#heap[0];
     if (first === undefined || first.dueMs > nowMs) return null;
     this.#remove(first);
-    return first.row;
+    return first;
+  }
+
+  #add(row: AgreedRow, dueMs: number, limitMs: number | null): Timer {
+    const timer = { row, dueMs, limitMs, index: this.#heap.length };
+    this.#byRow.set(keyOf(row), timer);
+    this.#place(timer, timer.index);
+    return timer;
   }
 
   #remove(timer: Timer): void {

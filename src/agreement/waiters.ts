@@ -1,5 +1,5 @@
 /**
- * The calls that wait at the leader for a key to change, a lease to become free, or a job to become ready.
+ * The calls that wait at the leader for a key to change or a job to become ready. Leases are in lease-waiters.ts.
  *
  * A job wakes one waiter, the one that has waited longest. That caller may be gone or slow. So a job that stays ready
  * from one heartbeat to the next wakes all waiters of its queue.
@@ -35,11 +35,9 @@ export class Waiters {
   wakeFor(changes: readonly RowChange[], table: Table): void {
     if (this.#bySubject.size === 0) return;
     for (const { row } of changes) if (row?.kind === 'job' && row.state === 'ready') this.#wakeOne(row.name);
-    for (const subject of new Set(changes.filter(({ kind }) => kind !== 'job').map(subjectOf))) {
+    for (const subject of new Set(changes.filter(({ kind }) => kind === 'key').map(subjectOf))) {
       for (const [pending, { kind, name, after }] of this.#bySubject.get(subject) ?? []) {
         if (table.isWaitOver(kind, name, after)) pending.end({ type: 'wake' });
-        // Only a key's condition depends on the caller.
-        else if (kind !== 'key') break;
       }
     }
   }

@@ -36,7 +36,9 @@ export class Call {
   /** Runs from the first try. Set by the time that `send` resolves. */
   stopwatch!: Stopwatch;
 
-  constructor(caller: Caller, operation: Operation) {
+  /** `since` defaults to a recent revision. */
+  constructor(caller: Caller, operation: Operation, since?: number) {
+    this.#since = since;
     this.#caller = caller;
     this.#operation = operation;
     this.#id = caller.environment.id();

@@ -8,6 +8,7 @@ import { HearsayError } from '../../crdts/error.ts';
 import type { AgreedRow, RowKind, RowRange } from '../protocol/agreement.ts';
 import { type CallOptions, checkCall } from './checks.ts';
 import type { Environment, Gateway } from './gateway.ts';
+import { Isolation } from './isolation.ts';
 import { Task } from './task.ts';
 import { Turns } from './turns.ts';
 
@@ -25,6 +26,9 @@ export class Caller {
   readonly environment: Environment;
   readonly owner: string;
   readonly updates = new Turns();
+  /** The callers that wait for a lease. */
+  readonly acquires = new Turns();
+  readonly isolation = new Isolation();
   readonly #source: Gateway | (() => Promise<Gateway>);
   readonly #guard: (() => void) | undefined;
   readonly #tasks = new Set<Task>();

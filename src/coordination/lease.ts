@@ -1,12 +1,15 @@
 /**
  * Leases and locks. A lock is a lease that is held while a function runs. hold.ts renews a lease once it is granted.
  *
+ * Waiters are served in the order of their tickets (src/agreement/lease-waiters.ts). Of the callers in one store or
+ * client, only the first waits at the leader. The others get their ticket from a read, and wait here.
+ *
  * Invariant: a lease that is granted to this caller is either handed to the user or released. If the voters cannot be
  * reached for that, it expires.
  */
 import { hasCode, HearsayError } from '../../crdts/error.ts';
 import { checkName } from '../protocol/agreement-check.ts';
-import type { AgreedRow, LeaseRow, Outcome } from '../protocol/agreement.ts';
+import { afterTicket, type AgreedRow, type LeaseRow, type Outcome } from '../protocol/agreement.ts';
 import { Call, isOutage, send, TIMEOUT_MS } from './call.ts';
 import type { Caller } from './caller.ts';
 import { type CallOptions, check, checkFunction, checkLabel, checkTtl } from './checks.ts';
@@ -58,7 +61,7 @@ export interface LeaseHolder {
 }
 
 export interface LeaseHandle {
-  /** Waits for the lease. Once it waits behind a holder, it also waits through outages. */
+  /** Waits for the lease, behind earlier callers. Once it waits behind a holder, it also waits through outages. */
   acquire(options?: LeaseOptions): Promise<Lease>;
   /** Returns null if the lease is held. */
   tryAcquire(options?: LeaseOptions): Promise<Lease | null>;
@@ -152,12 +155,21 @@ async function acquire(caller: Caller, name: string, options: LockOptions, stop?
   check('ifAvailable', typeof ifAvailable === 'boolean', 'a boolean');
   const task = caller.timedTask(`the lease ${JSON.stringify(name)}`, options);
   task.keepAlive();
-  const next = (): Call => new Call(caller, { type: 'acquire', name, owner, ttlMs });
-  let call = next();
-  let isWaiting = false;
+  const turn = ifAvailable ? undefined : caller.acquires.take(name);
+  let ticket: number | undefined;
+  let call: Call | undefined;
   try {
-    for (let failures = 0, lateGrants = 0; ; call = call.isUnresolved ? call : next()) {
+    if (turn?.isFirst === false) {
+      ticket = (await send(caller, { type: 'read', kind: 'lease', name }, { signal: task.signal })).revision;
+      await task.race(turn.begun);
+    }
+    for (let failures = 0, lateGrants = 0, after = ticket; ; ) {
       try {
+        if (after !== undefined) {
+          await caller.wait('lease', name, afterTicket(after), task).finally(() => (after = undefined));
+          failures = 0;
+        }
+        if (!call?.isUnresolved) call = new Call(caller, { type: 'acquire', name, owner, ttlMs }, ticket);
         const outcome = await call.send({ signal: task.signal });
         if (outcome.isDone) {
           const hold = new Hold(caller, call, { type: 'renew', name, token: outcome.revision }, ttlMs, stop);
@@ -168,19 +180,18 @@ async function acquire(caller: Caller, name: string, options: LockOptions, stop?
           throw new HearsayError('LeaseLost', text, { name, ttlMs });
         }
         if (ifAvailable) throw held(name, outcome.row as LeaseRow | null);
-        isWaiting = true;
-        await caller.wait('lease', name, outcome.revision, task);
-        failures = 0;
+        after = ticket ??= outcome.revision;
       } catch (error) {
         // The caller does not get the lease, whatever became of the request.
         task.signal.throwIfAborted();
-        if (!isWaiting || !isOutage(error)) throw error;
+        if (ticket === undefined || !isOutage(error)) throw error;
         await task.backOff(++failures, 100, 1000);
       }
     }
   } finally {
     task.end();
-    if (call.isUnresolved) void caller.track(releaseIfGranted(caller, name, call));
+    turn?.end();
+    if (call?.isUnresolved) void caller.track(releaseIfGranted(caller, name, call));
   }
 }
 

@@ -1,11 +1,13 @@
 /**
- * Makes the updates of one key by one store or client take turns. Otherwise n concurrent updates all conflict, and need
- * about n² tries. Turns only save work: compare-and-set keeps an update atomic, also after its turn has ended.
+ * Makes calls of one store or client take turns, in the order in which they began. Otherwise n concurrent updates of a
+ * key all conflict, and need about n² tries. Safety never depends on a turn: the table compares versions and tokens.
  *
  * A queue holds only calls that are in progress, and each leaves it at its timeout.
  */
 
 export interface Turn {
+  /** True if there was no earlier turn. */
+  readonly isFirst: boolean;
   /** Resolves when all earlier turns have ended. */
   readonly begun: Promise<void>;
   /** Ends the turn, or leaves the queue. With `beginsAll`, all waiting turns begin at once. Idempotent. */
@@ -30,6 +32,6 @@ export class Turns {
         if (!beginsAll) break;
       }
     };
-    return { begun, end };
+    return { isFirst: queue.size === 1, begun, end };
   }
 }

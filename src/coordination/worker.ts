@@ -5,20 +5,26 @@
  * Every claim counts as an attempt, so the worker never abandons one needlessly: `stop` lets a claim that is on its way
  * finish and runs its job, and a claim with an unknown outcome is sent again instead of a new one.
  *
- * Invariant: a job is acknowledged only if its handler returned and its signal had not aborted.
+ * A job whose claims keep expiring is a *suspect*: it may be crashing its workers. It runs alone (isolation.ts). A worker
+ * that is busy gives it back with its attempt, and claims again when it is alone.
+ *
+ * Invariant: a job is acknowledged only if a handler returned, and cannot have noticed a lost claim or a closing store.
  */
 import { hasCode, HearsayError } from '../../crdts/error.ts';
 import { decodeValue } from '../../crdts/types/register.ts';
 import type { Value } from '../../crdts/value.ts';
 import { fitText } from '../protocol/agreement-check.ts';
-import { type JobRow, type Operation, TTL_MS_MAX } from '../protocol/agreement.ts';
+import { CLAIM_EXPIRED, type JobRow, type Operation, TTL_MS_MAX } from '../protocol/agreement.ts';
 import { Call, TIMEOUT_MS } from './call.ts';
 import type { Caller } from './caller.ts';
 import { checkFunction, checkInteger, checkLabel, checkTtl } from './checks.ts';
 import { Hold } from './hold.ts';
 import { backoffMs, type Task } from './task.ts';
+import type { Turn } from './turns.ts';
 
 const VISIBILITY_MS = 30_000;
+/** Handlers may never end, so isolation holds up other jobs only for this long, or for the visibility timeout. */
+const ISOLATION_MS = 60_000;
 
 export interface Job<T = Value> {
   readonly id: string;
@@ -28,7 +34,10 @@ export interface Job<T = Value> {
   readonly attemptsMax: number;
   /** The fencing token. Each later attempt has a greater one. */
   readonly token: number;
-  /** Aborts with `LeaseLost` when another worker may get the job, and with `StorageClosed` when the store closes. */
+  /**
+   * Aborts with `LeaseLost` when another worker may get the job, and with `StorageClosed` when the store closes. If the
+   * handler has read this property, an attempt whose claim was lost counts as failed even if the handler returns.
+   */
   readonly signal: AbortSignal;
   /** Checks the clocks, without a request. */
   readonly isHeld: () => boolean;
@@ -91,13 +100,34 @@ interface Settings<T> extends Pick<WorkOptions<T>, 'backoff' | 'onError'> {
   readonly owner: string;
 }
 
+interface Attempt<T> {
+  readonly row: JobRow;
+  readonly hold: Hold;
+  /** Absent if the value cannot be decoded. */
+  job?: Job<T>;
+}
+
+type Ending = Extract<Operation, { type: 'extend' | 'ack' | 'nack' }>;
+
+/** ⚑ agreed-suspect: most crashes have another cause, so one expiry alone does not make jobs run one by one. */
+const isSuspect = ({ error, attempts, attemptsMax }: JobRow): boolean =>
+  error === CLAIM_EXPIRED && attempts >= Math.min(3, attemptsMax);
+
 class Worker<T> {
   readonly #caller: Caller;
   /** Aborts when the worker should stop claiming. */
   readonly #task: Task;
   readonly #settings: Settings<T>;
   readonly #running = new Set<Promise<void>>();
+  /** By `added`, how the running attempt of each job ends. */
+  readonly #endings = new Map<number, Promise<Ending>>();
   #unresolved: Call[] = [];
+  /** The claims that were sent last. */
+  #claiming: Promise<unknown> | undefined;
+  /** True if the last claim got a suspect, so that the next one must be alone. */
+  #isWary = false;
+  /** The turn in which it claims alone. A suspect takes it over. */
+  #exclusive: Turn | undefined;
   #onFreeSlot: (() => void) | undefined;
 
   constructor(caller: Caller, task: Task, settings: Settings<T>) {
@@ -117,7 +147,7 @@ class Worker<T> {
         while (this.#freeSlots === 0) await task.race(new Promise<void>((resolve) => (this.#onFreeSlot = resolve)));
         const count = Math.min(width, this.#freeSlots);
         width = 1;
-        const emptyAt = await this.#claimSome(count);
+        const emptyAt = await this.#claimInTurn(count);
         if (emptyAt === undefined) width = count * 2;
         else await this.#caller.wait('job', this.#settings.name, emptyAt, task);
         failures = 0;
@@ -137,12 +167,42 @@ class Worker<T> {
     return this.#settings.concurrency - this.#running.size;
   }
 
+  get #isolationMs(): number {
+    return Math.max(ISOLATION_MS, this.#settings.visibilityMs);
+  }
+
   /** Returns a revision at which no job was ready, or undefined if there may be more. */
+  async #claimInTurn(count: number): Promise<number | undefined> {
+    const { isolation } = this.#caller;
+    const task = this.#task;
+    const shared = this.#isWary ? undefined : isolation.takeShared();
+    try {
+      if (shared !== undefined) await task.race(shared.begun);
+      if (!this.#isWary) return await this.#claimSome(count);
+      this.#exclusive = isolation.takeExclusive();
+      await task.race(this.#exclusive.begun);
+      await task.race(this.#withinIsolation(isolation.drained()));
+      this.#isWary = false;
+      return await this.#claimSome(1);
+    } finally {
+      shared?.end();
+      this.#exclusive?.end();
+      this.#exclusive = undefined;
+    }
+  }
+
+  /** Resolves when `work` has ended, isolation has lasted too long, or the store closes. */
+  async #withinIsolation(work: Promise<unknown>): Promise<void> {
+    const task = this.#caller.task();
+    await Promise.race([work, task.sleep(this.#isolationMs)]).catch(() => {});
+    task.end();
+  }
+
   async #claimSome(count: number): Promise<number | undefined> {
     const { name, owner, visibilityMs: ttlMs } = this.#settings;
     const calls = this.#unresolved;
     while (calls.length < count) calls.push(new Call(this.#caller, { type: 'claim', name, owner, ttlMs }));
-    const results = await Promise.allSettled(calls.map((call) => this.#claim(call)));
+    const results = await (this.#claiming = Promise.allSettled(calls.map((call) => this.#claim(call))));
     this.#unresolved = calls.filter((call) => call.isUnresolved);
     let emptyAt: number | undefined;
     for (const result of results) {
@@ -153,50 +213,101 @@ class Worker<T> {
   }
 
   async #claim(call: Call): Promise<number | undefined> {
-    const { isDone, revision, row } = await call.send({ isLate: true, stop: this.#task.signal });
-    if (!isDone) return revision;
-    // The claim of a repeated request may have expired, and the job may belong to another worker.
-    if (row?.kind !== 'job' || row.token !== revision) return undefined;
-    const running = this.#runJob(call, row).then(() => {
-      this.#running.delete(running);
-      this.#onFreeSlot?.();
-    });
-    this.#running.add(running);
-    return undefined;
+    const leave = this.#caller.isolation.enter();
+    let running: Promise<void> | undefined;
+    try {
+      const { isDone, revision, row } = await call.send({ isLate: true, stop: this.#task.signal });
+      if (!isDone) return revision;
+      // The claim of a repeated request may have expired, and the job may belong to another worker.
+      if (row?.kind !== 'job' || row.token !== revision) return undefined;
+      let turn: Turn | undefined;
+      if (isSuspect(row) && !this.#endings.has(row.added)) {
+        this.#isWary = true;
+        turn = this.#exclusive ?? this.#caller.isolation.takeIfAlone();
+        this.#exclusive = undefined;
+        if (turn === undefined && (await this.#giveBack(row))) return undefined;
+      }
+      running = this.#runJob(call, row).then(() => {
+        this.#running.delete(running!);
+        leave();
+        this.#onFreeSlot?.();
+      });
+      this.#running.add(running);
+      if (turn !== undefined) void this.#withinIsolation(running).then(() => turn.end());
+      return undefined;
+    } finally {
+      if (running === undefined) leave();
+    }
+  }
+
+  /** Resolves to false if the leader is too old to take a job back. The job must then run. */
+  async #giveBack({ name, token }: JobRow): Promise<boolean> {
+    return (await new Call(this.#caller, { type: 'release', name, token }).send({ isLate: true })).isDone;
   }
 
   /** Never rejects. */
   async #runJob(claim: Call, row: JobRow): Promise<void> {
-    const { name, token, job: id, attempts: attempt, attemptsMax } = row;
-    const { handler, visibilityMs } = this.#settings;
-    const target = { name, job: id, token };
-    const hold = new Hold(this.#caller, claim, { type: 'extend', ...target }, visibilityMs);
-    const { signal, isHeld } = hold;
-    let job: Job<T> | undefined;
-    let ending: Operation = { type: 'ack', ...target };
-    try {
-      job = { id, value: decodeValue(row.value) as T, attempt, attemptsMax, token, signal, isHeld };
-      await hold.begin();
-      isHeld();
-      signal.throwIfAborted();
-      await handler(job);
-      // A handler may return early because of the signal, without having done the work.
-      signal.throwIfAborted();
-    } catch (thrown) {
-      const error: unknown = signal.aborted ? signal.reason : thrown;
-      const delayMs = signal.aborted ? 0 : this.#delayAfter(attempt, error);
-      ending = { type: 'nack', ...target, delayMs, error: textOf(error) };
-      if (!signal.aborted || !hasCode(error, ['StorageClosed'])) this.#report(error, job);
-    }
+    const { name, token, job: id, added } = row;
+    const { visibilityMs } = this.#settings;
+    const hold = new Hold(this.#caller, claim, { type: 'extend', name, job: id, token }, visibilityMs);
+    const attempt: Attempt<T> = { row, hold };
+    const handled = this.#handle(attempt, this.#endings.get(added));
+    this.#endings.set(added, handled);
+    const ending = await handled;
     hold.end();
     try {
       const timeoutMs = Math.max(TIMEOUT_MS, Math.min(visibilityMs, VISIBILITY_MS));
       const { isDone } = await new Call(this.#caller, ending).send({ isLate: true, timeoutMs });
       if (isDone || ending.type === 'nack') return;
+      // The later claim may be this worker's own. It then finishes the job.
+      await this.#claiming;
+      if (this.#endings.get(added) !== handled) return;
       const text = `Job ${JSON.stringify(id)} finished after its claim had ended. It may run again.`;
-      throw new HearsayError('LeaseLost', text, target);
+      throw new HearsayError('LeaseLost', text, { name, job: id, token });
     } catch (error) {
-      if (!hasCode(error, ['StorageClosed'])) this.#report(error, job);
+      if (!hasCode(error, ['StorageClosed'])) this.#report(error, attempt.job);
+    } finally {
+      if (this.#endings.get(added) === handled) this.#endings.delete(added);
+    }
+  }
+
+  /** Runs the handler. `earlier` is this worker's attempt whose claim expired, if it has not ended. Never rejects. */
+  async #handle(attempt: Attempt<T>, earlier: Promise<Ending> | undefined): Promise<Ending> {
+    const { row, hold } = attempt;
+    const { name, token, job: id, attempts, attemptsMax } = row;
+    const { signal } = hold;
+    const target = { name, job: id, token };
+    let mayHaveSeenAbort = false;
+    try {
+      attempt.job = {
+        id,
+        value: decodeValue(row.value) as T,
+        attempt: attempts,
+        attemptsMax,
+        token,
+        get signal() {
+          mayHaveSeenAbort = true;
+          return signal;
+        },
+        isHeld() {
+          const isHeld = hold.isHeld();
+          mayHaveSeenAbort ||= !isHeld;
+          return isHeld;
+        },
+      };
+      await hold.begin();
+      if (earlier !== undefined && (await earlier).type === 'ack') return { type: 'ack', ...target };
+      hold.isHeld();
+      signal.throwIfAborted();
+      await this.#settings.handler.call(undefined, attempt.job);
+      // A handler may return early without having done the work: because of the signal, or because its store closes.
+      if (mayHaveSeenAbort || !hasCode(signal.reason, ['LeaseLost'])) signal.throwIfAborted();
+      return { type: 'ack', ...target };
+    } catch (thrown) {
+      const error: unknown = signal.aborted ? signal.reason : thrown;
+      const delayMs = signal.aborted ? 0 : this.#delayAfter(attempts, error);
+      if (!signal.aborted || !hasCode(error, ['StorageClosed'])) this.#report(error, attempt.job);
+      return { type: 'nack', ...target, delayMs, error: textOf(error) };
     }
   }
 

@@ -284,7 +284,8 @@ function checkSpaces(status: DiagnosedStatus, quote: Quote): Found[] {
 
 /** The same as in protocol/agreement.ts. */
 export const TABLE_BYTES_MAX = 8 * 2 ** 20;
-const NEARLY_FULL = 0.8;
+/** One queue alone is refused at 78 %. */
+const NEARLY_FULL = 0.7;
 
 /** Returns nothing while agreement is off. */
 export function checkAgreement(status: DiagnosedStatus, quote: Quote = asIs): Found[] {
@@ -299,7 +300,7 @@ export function checkAgreement(status: DiagnosedStatus, quote: Quote = asIs): Fo
   // A directory has no connections, so it would report every voter as absent.
   const found = status.state === 'read-only' ? [] : [checkLeader(agreement, nameOf), ...checkVoters(agreement, nameOf)];
   if (bytes >= NEARLY_FULL * TABLE_BYTES_MAX) {
-    const text = `The agreement table is ${Math.floor((100 * bytes) / TABLE_BYTES_MAX)}% full. At 8 MiB it refuses new data.`;
+    const text = `The agreement table is ${Math.floor((100 * bytes) / TABLE_BYTES_MAX)}% full. Large queues are refused from 78%, and keys from 90%.`;
     found.push(
       warning(text, 'Delete agreed keys and dead letters, or add workers. Keep large values in ordinary keys.'),
     );

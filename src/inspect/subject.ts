@@ -40,6 +40,8 @@ export interface Told {
   waitsOf(tombstone: Dot): readonly Wait[];
   /** Returns this node's view of another member. */
   reportOf(node: string): PeerReport | null;
+  /** Returns, for each connected member, its wall time minus this node's monotonic time. */
+  wallOffsetsMs(): readonly number[];
   /** Returns the members that a connected member cannot reach, or undefined if it is not connected. Absent on a leaf. */
   unreachableFrom?(node: string): readonly string[] | undefined;
 }

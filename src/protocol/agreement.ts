@@ -7,7 +7,7 @@
  */
 
 export const VOTERS_MAX = 5;
-/** A full table refuses new data, but allows renewals, claims and deletes. */
+/** A full table refuses new data, but allows renewals, claims and deletes. See src/agreement/table-room.ts. */
 export const TABLE_BYTES_MAX = 8 * 2 ** 20;
 /** The most row changes and outcomes in one message. A full table has at most 140,000, and 2 MiB of steps 230,000. */
 export const CHANGES_MAX = 2 ** 18;
@@ -51,8 +51,9 @@ export interface JobRow extends Versioned {
   readonly attemptsMax: number;
   /** The visibility timeout while it is claimed, the delay while it is delayed, and otherwise 0. */
   readonly ttlMs: number;
-  /** As for a lease while it is claimed, and otherwise 0 and ''. */
+  /** As for a lease while it is claimed, and otherwise 0. */
   readonly token: number;
+  /** As for a lease while it is claimed, and otherwise a note of the leader (src/agreement/job-notes.ts) or ''. */
   readonly owner: string;
   /** Why the last attempt failed, or ''. */
   readonly error: string;
@@ -72,6 +73,7 @@ export type Operation = { readonly name: string } & (
   /** Compare-and-set. Version 0 means absent, and null means any version. The value null deletes. */
   | { readonly type: 'put'; readonly version: number | null; readonly value: Uint8Array | null }
   | { readonly type: 'acquire'; readonly owner: string; readonly ttlMs: number }
+  /** `release` with a queue and the token of a claim gives back a job that has not started, and its attempt. */
   | { readonly type: 'renew' | 'release'; readonly token: number }
   /** Fails if the queue has a job with this id, in any state. */
   | {
@@ -83,7 +85,7 @@ export type Operation = { readonly name: string } & (
     }
   /** Takes the oldest ready job, and counts an attempt. */
   | { readonly type: 'claim'; readonly owner: string; readonly ttlMs: number }
-  /** `extend` restarts the visibility timeout. `ack` deletes the job. */
+  /** `extend` restarts the visibility timeout. `ack` deletes the job, also if its last claim has expired. */
   | { readonly type: 'extend' | 'ack'; readonly job: string; readonly token: number }
   /** Ends a failed attempt. The job is ready again after the delay, or dead after its last attempt. */
   | {
@@ -166,3 +168,19 @@ export interface TableChanges {
 
 /** The most attempts that a job can be given. */
 export const ATTEMPTS_MAX = 1_000_000;
+
+/** The `error` of a job whose last claim has expired. */
+export const CLAIM_EXPIRED = 'The visibility timeout passed.';
+
+/** Half of the revisions of an epoch. No table gets that far, so this bit of a revision is free. */
+const TICKET_FLAG = 2 ** 39;
+
+/**
+ * Returns the `after` of a wait for a lease whose next `acquire` will have `ticket` as its `since`. The leader then keeps
+ * the lease for it (src/agreement/lease-waiters.ts). Older leaders ignore `after` in a wait for a lease.
+ */
+export const afterTicket = (ticket: number): number => ticket + TICKET_FLAG;
+
+/** The inverse of `afterTicket`. Returns null for a plain revision. */
+export const ticketOf = (after: number): number | null =>
+  after % (2 * TICKET_FLAG) >= TICKET_FLAG ? after - TICKET_FLAG : null;

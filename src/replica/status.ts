@@ -155,6 +155,7 @@ export class Status {
         clockOf: (node) => tombstones.clockOf(node),
         waitsOf: (tombstone) => tombstones.waitsOf(tombstone, (others ??= tombstones.others())),
         reportOf: (node) => liveness.reportOf(node, (links ??= this.#links()), now),
+        wallOffsetsMs: () => Array.from(this.#core.memberLinks, ({ wallAheadMs }) => wallAheadMs),
         ...(this.#core.role === 'member' && { unreachableFrom: (node) => unreachableFrom(this.#core, node) }),
       },
     };

@@ -30,6 +30,7 @@ export class Cluster {
   readonly results = new Map<number, AgreementEffect>();
   readonly closes: string[] = [];
   links: Link[] = [];
+  wallOffsetMs = 0;
   sentBytes = 0;
   frameBytesMax = 0;
   /** Changes a frame on its way. */
@@ -47,7 +48,7 @@ export class Cluster {
   }
 
   get now(): Now {
-    return { monoMs: this.#ms, wallMs: this.#ms };
+    return { monoMs: this.#ms, wallMs: this.#ms + this.wallOffsetMs };
   }
 
   get leader(): Process {

@@ -55,8 +55,8 @@ describe('timers', () => {
       timers.set(row, isStopped ? null : row, nowMs);
       expected.set(name, isStopped ? Infinity : nowMs + row.ttlMs);
       for (let due = timers.takeDue(nowMs); due !== null; due = timers.takeDue(nowMs)) {
-        expect(expected.get(due.name)).toBe(nowMs);
-        expected.delete(due.name);
+        expect(expected.get(due.row.name)).toBe(nowMs);
+        expected.delete(due.row.name);
       }
       expect(timers.dueMs).toBe(Math.min(...expected.values()));
     }
@@ -137,10 +137,12 @@ describe('a leader that exceeds the limits', () => {
   });
 
   it('leaves a full table usable on every voter', () => {
-    const cluster = new Cluster('abc', 1, { tableBytes: 66 }).init();
+    const cluster = new Cluster('abc', 1, { tableBytes: 256 }).init();
     const { leader } = cluster;
     const job = { name: 'q', job: 'j' };
     cluster.ask(leader, { type: 'enqueue', ...job, value: new Uint8Array(0), delayMs: 0, attemptsMax: 9 });
+    cluster.ask(leader, { type: 'acquire', name: 'l', owner: 'o'.repeat(125), ttlMs: 60_000 });
+    expect(leader.machine.status().bytes).toBe(256);
     const claim = { type: 'claim', name: 'q', owner: 'a long name', ttlMs: 100 } as const;
     expect(cluster.ask(leader, claim)).toMatchObject({ isDone: true });
     cluster.pass(200);

@@ -37,6 +37,12 @@ class Model {
   run(op: Operation, version: number): boolean {
     const row = this.find(op);
     const { name } = op;
+    if (op.type === 'ack' && row?.owner === `expired ${op.token}`) return this.remove(row);
+    const claimed = this.rows.find(
+      (each) => each.name === name && each.job && 'token' in op && each.token === op.token,
+    );
+    if (op.type === 'release' && claimed)
+      return this.rest(Object.assign(claimed, { attempts: claimed.attempts! - 1 }), version, 0);
     if ('token' in op && row?.token !== op.token) return false;
     if (op.type === 'put') {
       if (op.version === null ? !row && !op.value : op.version !== (row?.version ?? 0)) return false;
@@ -75,15 +81,17 @@ class Model {
 
   expire({ kind, name, job }: Loose, version: number): void {
     const row = this.rows.find((each) => each.kind === kind && each.name === name && each.job === job)!;
-    if (row.state === 'claimed') row.error = 'The visibility timeout passed.';
+    const { state, token } = row;
     if (kind === 'lease') this.remove(row);
     else this.rest(row, version, 0);
+    if (state === 'claimed') Object.assign(row, { error: 'The visibility timeout passed.', owner: `expired ${token}` });
   }
 
-  /** Replaces the number 1 with the current token or version. */
+  /** Replaces the number 1 with the current or last token, or the version. */
   aimed(op: Operation): Operation {
     const row = this.find(op);
-    if ('token' in op && op.token === 1) return { ...op, token: row?.token || 1 };
+    if ('token' in op && op.token === 1)
+      return { ...op, token: row?.token || Number(row?.owner?.split('expired ')[1] ?? 1) };
     return op.type === 'put' && op.version === 1 ? { ...op, version: row?.version ?? 1 } : op;
   }
 }
@@ -187,11 +195,12 @@ test('a repeated claim gets its job only while it holds it, and only from its ow
 });
 
 test('a full table refuses new data for good, but renews, claims and deletes without growing', () => {
-  const table = new Table({ tableBytes: 300 });
+  const table = new Table({ tableBytes: 400 });
   const run = callerOf(table);
   const token = run(acquire).revision;
   run(enqueue('q', 'j'));
-  run(put('k', 300 - table.rows.bytes - 65));
+  run(put('k', 1));
+  run({ ...acquire, name: 'n', owner: 'o'.repeat(400 - table.rows.bytes - 65) });
   const refused = [put('x'), put('k', 200), enqueue('q', 'k'), { ...acquire, name: 'm' }];
   expect(refused.map((operation, i) => run(operation, 100 + i).code)).toEqual(Array(4).fill('AgreementFull'));
   const claimed = run(claim('q'));
@@ -201,12 +210,58 @@ test('a full table refuses new data for good, but renews, claims and deletes wit
     true,
     true,
   ]);
-  expect(table.rows.bytes).toBe(300);
+  expect(table.rows.bytes).toBe(400);
+  run({ type: 'release', name: 'l', token });
   expect([run(remove('k')).isDone, run(put('x'), 100).code, run(put('x')).isDone]).toEqual([
     true,
     'AgreementFull',
     true,
   ]);
+});
+
+test('a queue at its limit leaves room for smaller queues, for keys and for leases', () => {
+  const table = new Table();
+  const run = callerOf(table);
+  const value = new Uint8Array(16_000);
+  const fill = (make: (id: string) => Operation): number => {
+    const before = table.rows.bytes;
+    while (run(make(`${table.revision}`)).code !== 'AgreementFull');
+    return Math.round((10 * (table.rows.bytes - before)) / 2 ** 20) / 10;
+  };
+  const queueMiB = (name: string): number => fill((id) => ({ ...enqueue(name, id), value }) as Operation);
+  expect([queueMiB('a'), queueMiB('b'), fill((id) => put(id, 16_000))]).toEqual([6.2, 0.7, 0.3]);
+  expect([run(enqueue('c', 'j')).isDone, run(enqueue('b', 'j')).code]).toEqual([true, 'AgreementFull']);
+  fill((id) => enqueue(id, id));
+  expect(fill((name) => ({ ...acquire, name }))).toBe(0.5);
+});
+
+test('only the last claim of a job can acknowledge it late, and only if that claim expired', () => {
+  const table = new Table();
+  const run = callerOf(table);
+  const job = { name: 'q', job: 'j' };
+  const isAccepted = (type: 'ack' | 'extend', token: number): boolean => run({ type, ...job, token }).isDone;
+  run(enqueue('q', 'j'));
+  const first = run(claim('q'));
+  table.expire(first.row!);
+  const second = run(claim('q')).revision;
+  expect(isAccepted('ack', first.revision)).toBe(false);
+  run({ type: 'nack', ...job, token: second, delayMs: 0, error: '' });
+  expect([isAccepted('ack', first.revision), isAccepted('ack', second)]).toEqual([false, false]);
+  const last = run(claim('q'));
+  table.expire(last.row!);
+  const recovered = transfer(table.whole(), new Table(), 300);
+  recovered.renumber(2 ** 40);
+  expect(callerOf(recovered)({ type: 'ack', ...job, token: last.revision }).isDone).toBe(false);
+  expect([isAccepted('extend', last.revision), isAccepted('ack', last.revision)]).toEqual([false, true]);
+  expect(table.rows.all()).toEqual([]);
+});
+
+test('the token of a claim gives its job back with the attempt, but only to its own queue', () => {
+  const run = callerOf(new Table());
+  run(enqueue('q', 'j'));
+  const token = run(claim('q')).revision;
+  expect(['other', 'q', 'q'].map((name) => run({ type: 'release', name, token }).isDone)).toEqual([false, true, false]);
+  expect(run(claim('q')).row).toMatchObject({ job: 'j', attempts: 1 });
 });
 
 test('a recovery changes every version, ends renewals and forgets outcomes', () => {

@@ -25,11 +25,34 @@ describe('a lock', () => {
     };
     const all = observe(Promise.all([store.lock('l', run), store.lock('l', run)]));
     await clock.run(59_000);
-    expect([voters.sent('acquire').length, clock.keptAlive]).toEqual([2, 1]);
+    expect([voters.sent('acquire').length, voters.sent('read').length, clock.keptAlive]).toEqual([1, 1, 1]);
     await clock.run(61_000);
     expect(all.value).toEqual([2, 4]);
     expect(events).toEqual([1, 'end', expect.toSatisfy((token: number) => token > 1), 'end']);
     expect([holders(), clock.keptAlive]).toEqual([[], 0]);
+  });
+
+  test('serves the callers of one store in order, with one wait and three requests each', async () => {
+    const holder = await rival().acquire({ ttlMs: 600_000 });
+    const served: number[] = [];
+    const positions = Array.from({ length: 200 }, (_, i) => i);
+    // The first caller and one in the middle give up.
+    const calls = positions.map((i) =>
+      observe(store.lock('l', () => served.push(i), { timeoutMs: i % 100 === 0 ? 500 : undefined })),
+    );
+    await clock.run(1000);
+    expect([voters.waits.size, calls[0]?.state, calls[100]?.state]).toEqual([1, 'Timeout', 'Timeout']);
+    await holder.release();
+    await clock.run();
+    expect(served).toEqual(positions.filter((i) => i % 100 !== 0));
+    expect(voters.requests.length).toBeLessThanOrEqual(3 * 200);
+  });
+
+  test('fails for all callers of one store at the same time if the voters cannot be reached', async () => {
+    voters.script = unavailable;
+    const calls = [1, 2, 3].map(() => observe(store.lock('l', () => {})));
+    await clock.run(3000);
+    expect(calls.map(({ state }) => state)).toEqual(Array(3).fill('NoMajority'));
   });
 
   test('is released when its function throws, and its signal does not abort', async () => {

@@ -162,3 +162,92 @@ test('closing interrupts handlers and hands their jobs back at once', async () =
   expect(voters.rows('job', 'q')).toMatchObject([{ state: 'ready' }]);
   expect([clock.warnings, clock.keptAlive, voters.waits.size]).toEqual([[], 0, 0]);
 });
+
+/** Lets time pass without running a timer, as a blocked event loop does. */
+function block(ms: number): void {
+  clock.monoMs += ms;
+  clock.wallMs += ms;
+}
+
+test.each([
+  ['returns at once', 1, 0],
+  ['then awaits something', 1, 10],
+  ['is claimed again by its own worker', 4, 10],
+])('a handler that blocks past its claim and %s runs once', async (_, concurrency, tailMs) => {
+  await queue.add(1);
+  let runs = 0;
+  const handler = async (): Promise<void> => {
+    runs++;
+    block(4000);
+    await clock.sleep(tailMs);
+  };
+  queue.work(handler, { visibilityMs: 3000, concurrency });
+  await clock.run(60_000);
+  expect([runs, clock.warnings, await queue.counts()]).toEqual([1, [], EMPTY]);
+});
+
+test('a handler that has found its claim lost does not finish the job', async () => {
+  await queue.add(1);
+  const attempts: number[] = [];
+  queue.work(({ attempt, isHeld }) => {
+    if (attempts.push(attempt) === 1) block(40_000);
+    return isHeld();
+  });
+  await clock.run(60_000);
+  expect([attempts, await queue.counts()]).toEqual([[1, 2], EMPTY]);
+});
+
+test('a handler that returns because its store closes does not finish the job', async () => {
+  await queue.add(1);
+  queue.work(async () => {
+    for await (const _ of store.agreed('k').watch());
+  });
+  await clock.run();
+  await store.close();
+  expect(voters.rows('job', 'q')).toMatchObject([{ state: 'ready' }]);
+});
+
+/** Adds jobs whose claims have expired `count` times. */
+async function addExpired(values: readonly number[], count: number, attempts = 5): Promise<void> {
+  for (const value of values) await queue.add(value, { attempts });
+  for (let round = 0; round < count; round++) {
+    for (const _ of values) {
+      const operation = { type: 'claim', name: 'q', owner: 'crashed', ttlMs: 100 } as const;
+      await voters.submit({ id: clock.id(), since: voters.table.revision, operation });
+    }
+    await clock.run(100);
+  }
+}
+
+test.each([
+  ['one expiry run together', 1, 5, 3],
+  ['one expiry and one attempt left run alone', 1, 2, 1],
+  ['two expiries run alone', 2, 5, 1],
+])('jobs with %s', async (_, expiries, attempts, mostAtOnce) => {
+  await addExpired([1, 2, 3], expiries, attempts);
+  let running = 0;
+  const seen: (readonly [number, number])[] = [];
+  const handler = async ({ attempt }: Job<number>): Promise<void> => {
+    seen.push([attempt, ++running]);
+    await clock.sleep(1000);
+    running--;
+  };
+  for (const _ of [1, 2]) queue.work(handler, { concurrency: 4 });
+  await clock.run(3000);
+  expect(seen.map(([attempt]) => attempt)).toEqual(Array(3).fill(expiries + 1));
+  expect([Math.max(...seen.map(([, count]) => count)), await queue.counts()]).toEqual([mostAtOnce, EMPTY]);
+});
+
+test('handlers that never end hold up a job that must run alone, and the jobs after it, for a minute each', async () => {
+  const other = store.queue<number>('other');
+  const starts: number[] = [];
+  const forever = (): Promise<never> => new Promise(() => starts.push(clock.monoMs));
+  await other.add(1);
+  other.work(forever, { concurrency: 2 });
+  await addExpired([2], 2);
+  queue.work(forever);
+  await clock.run(1000);
+  await other.add(3);
+  await clock.run(200_000);
+  expect(starts).toEqual([0, 60_200, 120_200]);
+});

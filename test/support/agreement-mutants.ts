@@ -96,6 +96,20 @@ export const AGREEMENT_MUTANTS: readonly AgreementMutant[] = [
     ['agreement/view-feed', '?? 0) >= view.revision', '?? 0) === view.revision'],
   ),
   mutant('dead', 'sleeping-holders', ['agreement/table-operations', 'job.attempts >= job.attemptsMax', 'false']),
+  mutant('late', 'late-acks', [
+    'agreement/table-operations',
+    'expiredTokenOf(job) === token',
+    'expiredTokenOf(job) !== null',
+  ]),
+  mutant('room', 'backlog', [
+    'agreement/table',
+    'roomFor(next, row === null, queueBytes, this.#bytesMax)',
+    'this.#bytesMax',
+  ]),
+  mutant('delay', 'long-delay', ['agreement/expiries', '.earliestMs', '.latestMs']),
+  mutant('delay', 'long-delay', ['agreement/expiries', 'Math.min(nowMs + leftMs, timer.dueMs)', 'timer.dueMs']),
+  mutant('turn', 'lock-line', ['agreement/leader', 'if (this.#leaseWaiters.defers(request, table))', 'if (false)']),
+  mutant('suspect', 'crashing-job', ['coordination/worker', 'error === CLAIM_EXPIRED', 'false']),
   mutant('epoch', 'recovery-above', ['agreement/founding-plan', 'Math.floor(above / EPOCH_REVISIONS) + 1', '0']),
   mutant('back', 'lagging-member', ['coordination/leaf/views', 'if (viewed.revision < (', 'if (false && (']),
 ];

@@ -57,7 +57,7 @@ describe('a rule that is left out is noticed', () => {
   test('each rule has a mutant that applies to the source', () => {
     const text = readFileSync(new URL('../../docs/internals/RULES.md', import.meta.url), 'utf8');
     const rules = Array.from(text.matchAll(/^\| `agreed-([a-z]+)` /gm), ([, rule]) => rule);
-    expect(rules).toHaveLength(26);
+    expect(rules).toHaveLength(31);
     expect(new Set(AGREEMENT_MUTANTS.map(({ rule }) => rule))).toEqual(new Set(rules));
     for (const mutant of AGREEMENT_MUTANTS) expect(patchedSources(mutant).size).toBeGreaterThan(0);
   });

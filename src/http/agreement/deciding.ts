@@ -9,7 +9,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { hasCode, HearsayError } from '../../../crdts/error.ts';
 import type { Gateway } from '../../coordination/gateway.ts';
 import { checkOperation } from '../../protocol/agreement-check.ts';
-import type { Operation, Outcome } from '../../protocol/agreement.ts';
+import { afterTicket, type Operation, type Outcome } from '../../protocol/agreement.ts';
 import type { ApiStore } from '../api-store.ts';
 import { OPERATION_HEADER, operationOf, WRITE_HEADERS } from '../demands.ts';
 import { invalidRequest, type Parameters } from '../request.ts';
@@ -69,15 +69,16 @@ export const requestIdOf = (caller: Caller, ...parts: readonly string[]): string
 
 /**
  * `operationWith` gets an id that is the same in every repeat of the request. Throws `NoMajority`, `OutcomeUnknown`, or
- * the voters' refusal.
+ * the voters' refusal. `ticket` is that of a waiter for a lease.
  */
-export async function decide(call: Call, operationWith: (id: string) => Operation): Promise<Outcome> {
+export async function decide(call: Call, operationWith: (id: string) => Operation, ticket?: number): Promise<Outcome> {
   const { caller, headers, query, part } = call;
   const givenKey = headers[OPERATION_HEADER]?.toString();
   let since = query.number('since');
   if ((givenKey === undefined) !== (since === undefined)) {
     throw invalidRequest(`Send the header ${OPERATION_HEADER} and 'since' together. See GET /v1/agreement/revision.`);
   }
+  since ??= ticket;
   const idempotencyKey = givenKey ?? randomUUID();
   const operation = operationWith(requestIdOf(caller, idempotencyKey, part));
   const id = requestIdOf(caller, idempotencyKey, part, operation.type);
@@ -155,9 +156,10 @@ export async function decideWithin(
   }
   const beganMs = performance.now();
   using deadline = new Deadline(call, waitMs);
+  let ticket: number | undefined;
   for (;;) {
     const waitedMs = Math.floor(performance.now() - beganMs);
-    const outcome = { ...(await decide(call, () => operation)), waitedMs };
+    const outcome = { ...(await decide(call, () => operation, ticket)), waitedMs };
     if (outcome.isDone || waitMs === 0 || deadline.hasPassed) return outcome;
     const gateway = await gatewayOf(store);
     const count = waitingCounts.get(store) ?? 0;
@@ -166,8 +168,8 @@ export async function decideWithin(
     }
     waitingCounts.set(store, count + 1);
     try {
-      const kind = operation.type === 'claim' ? 'job' : 'lease';
-      await gateway.wait(kind, operation.name, outcome.revision, deadline.signal);
+      if (operation.type === 'claim') await gateway.wait('job', operation.name, outcome.revision, deadline.signal);
+      else await gateway.wait('lease', operation.name, afterTicket((ticket ??= outcome.revision)), deadline.signal);
     } catch (error) {
       if (deadline.hasPassed) return outcome;
       throw error;

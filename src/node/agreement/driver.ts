@@ -328,7 +328,11 @@ export class Driver {
 
   #tick(): void {
     this.#timerMs = Number.POSITIVE_INFINITY;
-    if (this.#attempt(() => this.#machine.tick(now()))) this.#turn();
+    const isRunning = this.#attempt(() => {
+      this.#machine.setPeerClocks(this.#node.subject().told?.wallOffsetsMs() ?? []);
+      this.#machine.tick(now());
+    });
+    if (isRunning) this.#turn();
   }
 
   // ---------------------------------------------------------------- the disk

@@ -46,6 +46,10 @@ export class Ledger {
   readonly #deleted = new Set<string>();
   readonly #claims: { readonly revision: number; readonly name: string; readonly added: number }[] = [];
 
+  /** By job, the tokens of its claims. */
+  readonly #tokens = new Map<string, number[]>();
+  readonly #acks: { readonly name: string; readonly token: number; readonly revision: number }[] = [];
+
   constructor(timeline: Timeline) {
     this.#timeline = timeline;
   }
@@ -129,6 +133,11 @@ export class Ledger {
         failure('TwoHistories', `The ${name} is ${say(earlier)}, but ${say(later)}.`);
       }
     }
+    for (const { name, token, revision } of this.#acks) {
+      const later = this.#tokens.get(name)?.find((each) => each > token && each < revision);
+      if (later !== undefined)
+        failure('TokenMisjudged', `The ${name} was finished with token ${token} after the claim with token ${later}.`);
+    }
     for (const { revision, name, added } of this.#claims) {
       // A job that is ready and unchanged since before the claim was ready at the claim.
       for (const row of views.find(([later]) => later >= revision)?.[1].values() ?? [])
@@ -158,6 +167,8 @@ export class Ledger {
         added: isDone && row?.kind === 'job' ? row.added : Infinity,
       });
     if (!isDone) return;
+    if (operation.type === 'ack')
+      this.#acks.push({ name: rowName({ kind: 'job', ...operation }), token: operation.token, revision });
     if ('token' in operation && epochOf(operation.token) !== epochOf(revision))
       failure('TokenMisjudged', `A token of another epoch was accepted in ${source}.`);
     if ('token' in operation && row !== null && row.kind !== 'key' && row.version === revision && row.token > 0)
@@ -174,6 +185,8 @@ export class Ledger {
       failure('VersionRepeats', `The ${name} has the version ${version} of another epoch in ${source}.`);
     if (row.kind === 'job' && row.attempts > row.attemptsMax)
       failure('TooManyAttempts', `The ${name} has ${row.attempts} of ${row.attemptsMax} attempts in ${source}.`);
+    if (row.kind === 'job' && row.token === version)
+      this.#tokens.set(name, [...(this.#tokens.get(name) ?? []), version]);
     const [id, content] = [`${name} ${version}`, contentOf(row)];
     if ((this.#contents.get(id) ?? content) !== content)
       failure('VersionRepeats', `Version ${version} of the ${name} has other contents in ${source} than before.`);

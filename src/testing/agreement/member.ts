@@ -162,7 +162,11 @@ export class Member {
     this.computer.at(tickMs, () => {
       if (this.machine !== machine || this.#tickMs !== tickMs) return;
       this.#tickMs = Infinity;
-      this.drive((_, later) => machine.tick(later));
+      this.drive((_, later) => {
+        const peers = this.#platform.network.peersOf(this);
+        machine.setPeerClocks(peers.map(({ computer }) => computer.now().wallMs - later.monoMs));
+        machine.tick(later);
+      });
     });
   }
 

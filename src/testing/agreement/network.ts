@@ -137,6 +137,11 @@ export class Network {
     return this.#stalled.get(from)?.has(to) === true;
   }
 
+  /** The members to which `at` has an open link. */
+  peersOf(at: Member): Member[] {
+    return [...this.#open.values()].filter(({ member }) => member === at).map(({ other }) => other.member);
+  }
+
   #ends(at: Member, peer: Member): End[] {
     return [...this.#open.values()].filter((end) => end.member === at && end.other.member === peer && !end.isLingering);
   }

@@ -4,27 +4,13 @@
  * ledger checks every answer and view.
  */
 import type { AgreementStatus } from '../../agreement/contract.ts';
-import { type Answer, type Operation, VALUE_BYTES_MAX } from '../../protocol/agreement.ts';
+import { type Operation, VALUE_BYTES_MAX } from '../../protocol/agreement.ts';
 import { failure } from '../failure.ts';
 import { LeafViews } from './leaf-views.ts';
 import { EMPTY_DISK, type Member } from './member.ts';
+import { expect, found, must, type Six, start } from './scenario-steps.ts';
 import { Workload } from './workload.ts';
 import { nodesOf, type World } from './world.ts';
-
-type Six = [Member, Member, Member, Member, Member, Member];
-
-function start(world: World, count: number): Six {
-  return Array.from({ length: count }, () => world.addMember()) as Six;
-}
-
-/** Returns the leader, then the other voters, then the other members. */
-async function found(world: World, count = 3, voterCount = 3, trustDisks = false): Promise<Six> {
-  const members = start(world, count);
-  await world.found(members.slice(0, voterCount), trustDisks);
-  await world.sleep(200);
-  const leader = world.leader() ?? failure('NoService', 'The cluster serves, but has no leader.');
-  return [leader, ...members.filter((member) => member !== leader)] as Six;
-}
 
 const put = (world: World, name = 'x', bytes = 8): Operation => ({
   type: 'put',
@@ -34,20 +20,6 @@ const put = (world: World, name = 'x', bytes = 8): Operation => ({
 });
 const read = (name = 'x'): Operation => ({ type: 'read', kind: 'key', name });
 const acquire = (name: string): Operation => ({ type: 'acquire', name, owner: 'test', ttlMs: 60_000 });
-
-function expect(holds: boolean, code: string, message: string): void {
-  if (!holds) failure(code, message);
-}
-
-/** Retries with new requests until one has an outcome. */
-async function must(world: World, member: Member, operation: Operation): Promise<Answer & { type: 'outcome' }> {
-  for (let tries = 0; tries < 50; tries++) {
-    const answer = await world.try(member, operation);
-    if (answer.type === 'outcome') return answer;
-    await world.sleep(100);
-  }
-  return failure('NoService', `${member.node} does not answer although it reaches a quorum.`);
-}
 
 async function mustRecover(world: World, members: readonly Member[], options?: { above: number }): Promise<void> {
   const error = await members[0]?.command({ type: 'recover', members: nodesOf(members), ...options });

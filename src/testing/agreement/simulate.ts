@@ -3,6 +3,7 @@ import { formatSeries, runSeries, type SeriesFailure, type SeriesOptions, type S
 import { FAULTS, Faults } from './faults.ts';
 import { LeafViews } from './leaf-views.ts';
 import { SCENARIOS } from './scenarios.ts';
+import { WORK_SCENARIOS } from './work-scenarios.ts';
 import { Workload } from './workload.ts';
 import { World } from './world.ts';
 
@@ -111,6 +112,7 @@ const PROFILES: Readonly<Record<string, (world: World) => Promise<void>>> = {
   leaves: (world) => mixed(Object.assign(world, { hasLeaves: true })),
   wan: (world) => mixed(Object.assign(world, { isWan: true })),
   ...SCENARIOS,
+  ...WORK_SCENARIOS,
 };
 
 /** `mixed`, `storm`, `leaves`, `wan`, and the scenarios that each aim at one rule. */

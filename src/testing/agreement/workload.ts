@@ -150,7 +150,7 @@ export class Workload {
     });
   }
 
-  /** Adds a worker whose handler fails a third of the time. */
+  /** Adds a worker whose handler fails a third of the time. For half of the jobs it ignores its signal. */
   addWorker(visibilityMs: number): Client {
     const { timeline } = this.#world;
     const [client, { queue }] = this.#connect();
@@ -171,7 +171,7 @@ export class Workload {
           this.#random.int(this.#random.pick([20, visibilityMs])),
         );
         if (this.#random.chance(1 / 3)) throw planned;
-        job.isFinished ||= !claim.signal.aborted;
+        job.isFinished ||= claim.token % 2 === 0 || !claim.signal.aborted;
       },
       { concurrency: 2, visibilityMs, backoff: 100, onError },
     );
