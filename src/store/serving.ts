@@ -10,7 +10,6 @@ import { fileURLToPath } from 'node:url';
 import { isRevoked } from '../cluster/revocations.ts';
 import { type Api, type ApiOptions, type ApiStore, createApi } from '../http/api.ts';
 import type { ApiSpaces } from '../http/api-spaces.ts';
-import { refusalOfUpgrade } from '../http/browsers.ts';
 import { type Certificate, readCertificate } from '../http/certificate.ts';
 import type { ConsoleFiles } from '../http/console.ts';
 import type { Files } from '../http/files.ts';
@@ -23,6 +22,7 @@ import { openFilesMax } from '../system/open-files.ts';
 import { attachSyncServer } from '../transport/ws.ts';
 import type { Config, ListenConfig } from '../node/options.ts';
 import { UserTokens } from '../node/user-tokens.ts';
+import { PageAdmission } from './page-admission.ts';
 import type { Served, ServingParts } from './platform.ts';
 import type { Connection } from '../transport/contract.ts';
 
@@ -71,9 +71,11 @@ export async function serve(
   const certificate = tls === null ? undefined : readCertificate(tls.cert, tls.key);
   const withConsole = { ...api, handle: api.handleWithConsole };
   const server = createHttpServer(where.console === true ? withConsole : api, certificate);
+  const pages = new PageAdmission(config, cors);
+  server.on('request', (request) => pages.noticeLostUpgrade(request));
   const sync = attachSyncServer(server, {
     accept,
-    refusalOf: (request) => refusalOfUpgrade(request, { origins: cors, hasKey: key !== null }),
+    refusalOf: (request) => pages.refusalOf(request),
     answerOther: (request, socket, head) => answerWithoutUpgrade(server, request, socket, head),
     upgradeOther: watchSockets(api),
     connectionsMax: Math.min(connectionsMax, Math.floor(PEERS_SHARE * openFilesMax())),

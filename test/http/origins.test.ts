@@ -63,6 +63,37 @@ describe('a page may sync', () => {
   });
 });
 
+describe('a node with an advertised address', () => {
+  const addresses = ['https://kv.test/prefix', 'wss://sync.test:8443'];
+
+  test('accepts pages from there under any Host, but only if it has a key', async () => {
+    for (const [key, outcome] of [
+      [generateKey(), HEARD],
+      [undefined, FORBIDDEN],
+    ] as const) {
+      await using store = await open({ storage: 'memory', key, addresses, listen: { port: 0 } });
+      for (const origin of ['https://kv.test', 'https://sync.test:8443'])
+        expect(await synced(store, { origin })).toBe(outcome);
+      for (const origin of ['http://kv.test', 'https://sync.test'])
+        expect(await synced(store, { origin })).toBe(FORBIDDEN);
+    }
+  });
+});
+
+test('the log names a refused origin, and a flood of refusals adds only a few short lines', async () => {
+  const origins: unknown[] = [];
+  const warn = (fields: Readonly<Record<string, unknown>>): void => void origins.push(fields['origin']);
+  const logger = { debug() {}, info() {}, warn, error: warn };
+  await using store = await open({ storage: 'memory', listen: { port: 0 }, logger });
+  await synced(store, { origin: 'https://first.test' });
+  await Promise.all(
+    Array.from({ length: 40 }, (_, i) => synced(store, { origin: `https://${i}${'x'.repeat(4_000)}` })),
+  );
+  expect(origins[0]).toBe('https://first.test');
+  expect(origins).toHaveLength(5);
+  expect(JSON.stringify(origins).length).toBeLessThan(1_200);
+});
+
 describe('a page of the node, by a name', () => {
   const page = { host: 'kitchen.lan', origin: 'http://kitchen.lan', 'sec-fetch-site': 'same-origin' };
 
