@@ -34,6 +34,8 @@ export const LONG: readonly string[] = files(`
   e2e/processes/agreement
   e2e/processes/spaces
   e2e/processes/runtimes
+  e2e/browser/proxies
+  e2e/cli/secrets
 `);
 
 /**
