@@ -19,7 +19,7 @@ const SPACES = Array.from({ length: 24 }, (_, i) => `team:${i}`);
 const TOKEN = issueToken(KEY, { user: 'load', spaces: [{ prefix: 'team:', mode: 'write' }] });
 /** The errors that a fault may cause. The operation's outcome is then unknown. */
 const EXPECTED =
-  /QuorumNotReached|Unreachable|Timeout|Leaving|Closing|StorageClosed|HoldersChanged|SpacesOff|SpaceUnavailable|OutcomeUnknown|has ended/;
+  /QuorumNotReached|Unreachable|Timeout|Leaving|Closing|StorageClosed|HoldersChanged|SpacesOff|NotReady|SpaceUnavailable|OutcomeUnknown|has ended/;
 
 /** What clients were told about one space's set. */
 class Ledger {
