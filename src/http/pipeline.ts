@@ -15,6 +15,7 @@ import type { Span, Spans } from '../telemetry/spans.ts';
 import type { ApiSpaces } from './api-spaces.ts';
 import type { ApiStore } from './api-store.ts';
 import { type Admission, callerFor, callerOf, checkMode, checkPrefix, hasEnded, OWNER } from './callers.ts';
+import { namesIntoPath } from './path-names.ts';
 import { type Reply, replyOf } from './reply.ts';
 import {
   checkBody,
@@ -99,7 +100,9 @@ export class Pipeline {
   }
 
   async answer(visit: Visit): Promise<Reply> {
-    const target = parseTarget(visit.url);
+    // A forwarded request carries this form too, because the holder may be older than this member.
+    const url = namesIntoPath(visit.url);
+    const target = parseTarget(url);
     const { route, space, part } = findRoute(visit.method, target);
     visit.route = route;
     const caller = callerFor(this.#callerOf(visit, route), route, space);
@@ -136,14 +139,15 @@ export class Pipeline {
       context,
     };
     if (route.scope !== 'space' || space === undefined) return replyOf(await route.handle(call), mediaOf(route));
-    const request = { spaces: spacesOf(call), space, route, call, slot, isForwarded, hasRules, url: visit.url };
+    const request = { spaces: spacesOf(call), space, route, call, slot, isForwarded, hasRules, url };
     return replyOf(await answerInSpace({ ...request, body: () => sent && rawOf(sent) }), mediaOf(route));
   }
 
   /** Public routes, such as health checks, need no authentication and still respond during shutdown. */
   #callerOf({ request, bearer, forwardedFor }: Visit, { needs }: Route): Caller {
     if (needs === 'nobody') return OWNER;
-    if (this.#isClosing) throw closing();
+    // The fact tells a client that it may send a write to another node.
+    if (this.#isClosing) throw closing({ hasRun: false });
     return request === null ? (forwardedFor ?? OWNER) : callerOf(request, this.#parts.admission, bearer);
   }
 
@@ -203,10 +207,11 @@ export class Pipeline {
 }
 
 /** Also thrown by a write that waits for a quorum. The write is durable here and replicates now or after a restart. */
-export const closing = (): HearsayError =>
+export const closing = (facts?: { readonly hasRun: false }): HearsayError =>
   new HearsayError(
     'Closing',
     'The node is shutting down. Use another node. Completed writes are kept and will replicate.',
+    facts,
   );
 
 const rawOf = (sent: SentBody): RawBody =>

@@ -2,6 +2,8 @@
 import { describe, expect, test } from 'vitest';
 import { WebSocket } from 'ws';
 import { Client, type Fetch, type WatchItem } from '../../src/client/index.ts';
+import { createApi } from '../../src/http/api.ts';
+import { closeHttpServer, createHttpServer, listen } from '../../src/http/server.ts';
 import { generateKey, type Store } from '../../src/index.ts';
 import { eventually } from '../support/eventually.ts';
 import { type Proxy, startProxy } from '../support/proxy.ts';
@@ -75,10 +77,6 @@ describe('reads and writes', () => {
     ['refuses the connection', () => Promise.reject(new TypeError('failed', { cause: { code: 'ECONNREFUSED' } }))],
     ['is leaving', async () => Response.json({ code: 'Leaving', detail: '' }, { status: 503 })],
     ['reaches no holder', async () => Response.json({ code: 'SpaceUnavailable', detail: '' }, { status: 503 })],
-    [
-      'has begun to close',
-      async () => Response.json({ code: 'Closing', detail: '', facts: { hasRun: false } }, { status: 503 }),
-    ],
   ])('send a write to the next node if the first %s', async (_, refuse) => {
     const stores = await openStrangers();
     const either: Fetch = (url, init) =>
@@ -102,6 +100,20 @@ describe('reads and writes', () => {
     expect(sums(stores)).toEqual([1, 0]);
     await counter.add(10);
     expect(sums(stores)).toEqual([1, 10]);
+  });
+
+  test('send a write to the next node if the first has begun to close', async () => {
+    const stores = await openStrangers();
+    const api = createApi(stores[0]);
+    const server = createHttpServer(api);
+    const { port } = await listen(server, { host: '127.0.0.1', port: 0 });
+    later(() => closeHttpServer(server, api));
+    const closingFirst: Fetch = async (url, init) => {
+      if (init.method === 'POST') await api.close();
+      return fetch(url, init);
+    };
+    await new Client([`127.0.0.1:${port}`, urlOf(stores[1])], { fetch: closingFirst }).counter('n').add();
+    expect(sums(stores)).toEqual([0, 1]);
   });
 
   test('give up a read at a node that freezes', async () => {

@@ -3,14 +3,16 @@ import { once } from 'node:events';
 import { type AddressInfo, connect, createServer } from 'node:net';
 import { buffer } from 'node:stream/consumers';
 import { describe, expect, onTestFinished, test } from 'vitest';
-import { Client, type Fetch } from '../../src/client/index.ts';
+import { WebSocket } from 'ws';
+import { Client, type Fetch, keySegment } from '../../src/client/index.ts';
 import { createApi } from '../../src/http/api.ts';
 import { namesIntoQuery } from '../../src/http/path-names.ts';
 import { ROUTES } from '../../src/http/routes.ts';
 import { closeHttpServer, createHttpServer, listen } from '../../src/http/server.ts';
 import type { Store } from '../../src/index.ts';
+import { soleVoter } from '../support/agreed-http.ts';
 import { run } from '../support/cli-process.ts';
-import { startNginx } from '../support/reverse-proxies.ts';
+import { startCaddy, startNginx } from '../support/reverse-proxies.ts';
 import { openCluster } from '../support/spaces.ts';
 import { afterEachTidy, openStore } from '../support/stores.ts';
 import { findTool } from '../support/tools.ts';
@@ -18,6 +20,7 @@ import { findTool } from '../support/tools.ts';
 afterEachTidy();
 
 const hasNginx = findTool(process.env['NGINX_BIN'], 'nginx') !== undefined;
+const hasCaddy = findTool(process.env['CADDY'], 'caddy') !== undefined;
 
 const openNode = (): Promise<Store> => openStore({ storage: 'memory', listen: { port: 0 } });
 
@@ -25,7 +28,92 @@ const openNode = (): Promise<Store> => openStore({ storage: 'memory', listen: { 
 const behindNginx = async (port: number | null | undefined, more = ''): Promise<string> =>
   `${(await startNginx(`location /kv/ { proxy_pass http://127.0.0.1:${port}/; ${more} }`)).url}/kv`;
 
+/** Each proxy returns the URL under which it publishes the port. */
+const PROXIES: readonly (readonly [name: string, isInstalled: boolean, (port: number) => Promise<string>])[] = [
+  ['nginx with a prefix', hasNginx, behindNginx],
+  [
+    'nginx with a regular expression',
+    hasNginx,
+    async (port) =>
+      `${(await startNginx(`location ~ ^/kv/(.*)$ { proxy_pass http://127.0.0.1:${port}/$1$is_args$args; }`)).url}/kv`,
+  ],
+  [
+    'Caddy with a prefix',
+    hasCaddy,
+    async (port) => `${(await startCaddy(`handle_path /kv/* {\nreverse_proxy 127.0.0.1:${port}\n}`)).url}/kv`,
+  ],
+];
+
+const KEYS = [
+  ...'plain/key users/ann/../bob a/./b ../../status https://example.org/a /a a/ / . .. - ~ ~/../a'.split(' '),
+  ...['', 'a%41', 'a%2Fb', 'a?field=b&c', 'a#b', 'a+b', 'a;b', 'a\\..\\b', 'a\r\nb', 'a\0b', 'é/../🦉 +&='],
+];
+const SPACES = ['a/b', '/a', 'a/', 'a/keys/b', '../keys/a', 'a%41', 'a?b', '-'];
+
+describe.each(PROXIES)('behind %s', (_, isInstalled, publish) => {
+  test.skipIf(!isInstalled)('every key and field reaches the node unchanged', async () => {
+    const store = await soleVoter();
+    const client = new Client(await publish(store.port ?? 0), {
+      token: await store.createToken({ name: 'a', mode: 'admin' }),
+    });
+    for (const key of KEYS) {
+      await client.map(key).set(key, key);
+      expect(store.map(key).toObject()).toEqual({ [key]: key });
+      expect(await client.map(key).get(key)).toBe(key);
+    }
+    expect([...store.keys()].toSorted()).toEqual(KEYS.toSorted());
+  });
+
+  test.skipIf(!isInstalled)(
+    'agreed keys, leases and queues keep their names, and an id reaches no other route',
+    async () => {
+      const store = await soleVoter();
+      const client = new Client(await publish(store.port ?? 0), {
+        token: await store.createToken({ name: 'a', mode: 'admin' }),
+      });
+      const name = 'users/ann/../bob';
+      await client.request('PUT', `/v1/agreed/${keySegment(name)}`, { body: { value: 1 } });
+      await client.request('POST', `/v1/leases/${keySegment(name)}`, { body: { op: 'acquire' } });
+      await client.queue(name).add(1);
+      expect((await store.agreed(name).get()).value).toBe(1);
+      expect(await store.lease(name).holder()).not.toBeNull();
+      expect((await client.request('GET', `/v1/queues/${keySegment(name)}`)).json).toMatchObject({
+        items: [{ value: 1 }],
+      });
+      await store.register('a').set(1);
+      await expect(client.removeMember('../keys/a')).rejects.toMatchObject({ status: expect.any(Number) });
+      await expect(client.revokeToken('../keys/a')).rejects.toMatchObject({ status: expect.any(Number) });
+      expect(store.register('a').get()).toBe(1);
+    },
+  );
+});
+
 describe.skipIf(!hasNginx)('names behind nginx', () => {
+  test('every space is reached, also through a member that forwards, and only the named one is deleted', async () => {
+    const [store] = (await openCluster(2, { copies: 1 })) as [Store];
+    const upgrades =
+      'proxy_http_version 1.1; proxy_set_header Upgrade $http_upgrade; proxy_set_header Connection upgrade;';
+    const [client, direct] = [new Client(await behindNginx(store.port)), new Client(store.address ?? '')];
+    for (const name of ['a', ...SPACES]) await client.space(name).register('x/../y').set(name);
+    for (const name of SPACES) expect(await direct.space(name).register('x/../y').get()).toBe(name);
+    expect((await direct.spaces.list()).names.toSorted()).toEqual(['a', ...SPACES].toSorted());
+    const watcher = new Client(await behindNginx(store.port, upgrades), { WebSocket });
+    for await (const item of watcher.space('a/b').watch('', { since: 'start', transport: 'websocket' }))
+      if (item.event === 'change') {
+        expect(item).toMatchObject({ key: 'x/../y', value: 'a/b' });
+        break;
+      }
+    expect(await client.spaces.delete('/a')).toMatchObject({ name: '/a' });
+    expect(await client.space('a').register('x/../y').get()).toBe('a');
+  });
+
+  test('the command line writes the named key', async () => {
+    const store = await openNode();
+    const outcome = await run(['set', 'users/ann/../bob', '1', '--url', await behindNginx(store.port)]);
+    expect(outcome).toMatchObject({ code: 0 });
+    expect([...store.keys()]).toEqual(['users/ann/../bob']);
+  });
+
   /** Answers as an older node does, which takes names only in the path. */
   const asOldNode: Fetch = async (url, init) =>
     new URL(url).searchParams.has('key')
@@ -45,6 +133,18 @@ describe.skipIf(!hasNginx)('names behind nginx', () => {
 test('every route that takes a name in its path can take it in the query', () => {
   for (const { path } of ROUTES.filter((route) => /\{(key|name)\}/.test(route.path)))
     expect(namesIntoQuery(path.replaceAll(/\{(key|name)\}/g, '%2F..'))?.url, path).toMatch(/^[^%]+\?/);
+});
+
+test("a token's prefixes apply to a key in the query, which cannot override a key in the path", async () => {
+  const store = await soleVoter();
+  const token = await store.createToken({ name: 'a', mode: 'write', prefixes: ['-', 'users/ann/'] });
+  const client = new Client(store.address ?? '', { token });
+  const put = (path: string): Promise<unknown> => client.request('PUT', path, { body: { value: 1 } });
+  await put('/v1/keys/-?key=users/ann/a+b');
+  await expect(put('/v1/keys/-?key=users/bob')).rejects.toMatchObject({ code: 'NotPermitted' });
+  await expect(put('/v1/keys/-a?key=-b')).rejects.toMatchObject({ code: 'InvalidRequest' });
+  await expect(put('/v1/keys/-?key=-a&key=-b')).rejects.toMatchObject({ code: 'InvalidRequest' });
+  expect([...store.keys()]).toEqual(['users/ann/a b']);
 });
 
 // ---------------------------------------------------------------- truncated streams
