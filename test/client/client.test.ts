@@ -37,6 +37,7 @@ import {
 import { eventsOf } from '../../src/client/events.ts';
 import { generateKey, type ListedToken as StoreToken, open, type Store, type StoreStatus } from '../../src/index.ts';
 import { type Proxy, startProxy } from '../support/proxy.ts';
+import { findTool } from '../support/tools.ts';
 
 const repository = fileURLToPath(new URL('../..', import.meta.url));
 
@@ -1000,9 +1001,9 @@ describe('without Node', () => {
     expect(failed, output).toBe(false);
   });
 
-  test.each(['deno', 'bun'])('it runs on %s', async (runtime) => {
-    const program = (await runTool('sh', ['-c', `command -v ${runtime}`], '')).output.trim();
-    if (program === '') return console.log(`hearsay/client on ${runtime}: not run, it is not installed here`);
+  test.for(['deno', 'bun'])('it runs on %s', async (runtime, { skip }) => {
+    const program = findTool(runtime);
+    if (program === undefined) return skip('not installed');
     const folder = mkdtempSync(join(tmpdir(), 'hearsay-client-'));
     const file = join(folder, 'client.mjs');
     await build({

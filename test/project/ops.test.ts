@@ -13,14 +13,13 @@ import { parse, parseAllDocuments } from 'yaml';
 import { METRICS } from '../../src/telemetry/metrics.ts';
 import { generateKey, open } from '../../src/index.ts';
 import { run, type StartedNode, startNode } from '../support/cli-process.ts';
+import { hasTool } from '../support/tools.ts';
 
 const repository = fileURLToPath(new URL('../..', import.meta.url));
 const read = (path: string): string => readFileSync(join(repository, path), 'utf8');
 
 const directory = mkdtempSync(join(tmpdir(), 'hearsay-ops-'));
 afterAll(() => rmSync(directory, { recursive: true, force: true }));
-
-const has = (tool: string): boolean => spawnSync(tool, ['--version']).status === 0;
 
 /** What a tool thinks of it; its words where it does not like it. */
 function judge(tool: string, args: readonly string[], cwd = repository): string {
@@ -39,7 +38,7 @@ const optionsIn = (words: readonly string[]): string[] => words.filter((word) =>
 describe('the unit of systemd', () => {
   const unit = read('ops/hearsay.service');
 
-  test.skipIf(!has('systemd-analyze'))('is one, and keeps to little (skipped without systemd-analyze)', () => {
+  test.skipIf(!hasTool('systemd-analyze'))('is one, and keeps to little (skipped without systemd-analyze)', () => {
     expect(judge('systemd-analyze', ['verify', 'ops/hearsay.service'])).toBe('');
     const security = ['security', '--offline=true', '--threshold=20', 'ops/hearsay.service'];
     expect(judge('systemd-analyze', security)).toBe('');
@@ -284,9 +283,7 @@ function unknownIn(expr: string): string[] {
   return wrong;
 }
 
-const hasPromtool = has('promtool');
-if (!hasPromtool) console.log('rules and dashboard by promtool: not run, it is not installed here');
-if (!has('systemd-analyze')) console.log('the unit by systemd-analyze: not run, it is not installed here');
+const hasPromtool = hasTool('promtool');
 
 interface Rule {
   readonly alert: string;

@@ -104,9 +104,12 @@ export class Firefox extends BrowserProcess {
       // Firefox then loads the page again by itself.
       crash: async () => {
         await this.#ask('browsingContext.activate', { context });
-        const window = await this.#ask<Tree>('browsingContext.getTree', { 'moz:scope': 'chrome' });
+        const { contexts } = await this.#ask<Tree>('browsingContext.getTree', { 'moz:scope': 'chrome' });
+        const window = contexts.find(({ url }) => url.endsWith('/browser.xhtml'));
+        // Firefox 140 ESR does not expose its window, so the tab's process is unknown. Close the tab instead, as in WebKit.
+        if (window === undefined) return await this.#ask('browsingContext.close', { context });
         const osPid = 'gBrowser.selectedBrowser.browsingContext.currentWindowGlobal.osPid';
-        const pid = await this.#evaluate<number>(window.contexts[0].context, osPid);
+        const pid = await this.#evaluate<number>(window.context, osPid);
         // -1 stands for the browser's own process, and to `kill` for all that there are.
         if (!Number.isInteger(pid) || pid <= 1) throw new Error(`this tab has no process of its own: ${pid}`);
         kill(pid, 'SIGKILL');
@@ -133,7 +136,7 @@ interface Answer {
 }
 
 interface Tree {
-  readonly contexts: readonly [{ readonly context: string }];
+  readonly contexts: readonly { readonly context: string; readonly url: string }[];
 }
 
 interface Evaluated {

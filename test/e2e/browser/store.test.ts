@@ -70,7 +70,7 @@ describe.each(BROWSERS)('a page in $name', ({ name, command, Profile }) => {
     return profile;
   };
 
-  const ends = name === 'WebKit' ? 'is closed' : 'crashes';
+  const ends = name === 'Chromium' ? 'crashes' : 'ends';
   test(`with two tabs and a node, all written while apart: a tab ${ends}, the page is loaded again, and all are equal`, async () => {
     const site = await startSite();
     const key = generateKey();
