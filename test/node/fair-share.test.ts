@@ -60,7 +60,7 @@ async function expectFairShare(limit: number, open: (user: string) => Promise<Cl
     const count = Math.min(64, limit - anns.length);
     anns.push(...(await Promise.all(Array.from({ length: count }, () => open('ann')))));
   }
-  expect(anns.filter(({ closeCode }) => closeCode !== undefined)).toEqual([]);
+  expect(anns.flatMap(({ closeCode }) => closeCode ?? [])).toEqual([]);
   expect(await open('ann')).toMatchObject({ messageCount: 0, closeCode: expect.stringMatching(/Refused|Overloaded/) });
   const bob = await open('bob');
   await until(() => anns[0]?.closeCode !== undefined);
@@ -115,7 +115,13 @@ test('users share the file connections', async () => {
 
 test.runIf(isThorough)('users share the agreement connections', { timeout: 300_000 }, async () => {
   const member = await openMember({ key });
-  await expectFairShare(8_192, (user) => dial(member, user, AGREEMENT_QUERY));
+  await expectFairShare(8_192, async (user) => {
+    const client = await dial(member, user, AGREEMENT_QUERY);
+    // The member closes a silent connection, and a busy machine needs minutes to open them all.
+    const pings = setInterval(() => client.connection.send(encodeLeafMessage({ type: 'ping' })), 60_000);
+    later(() => clearInterval(pings));
+    return client;
+  });
 });
 
 test('users share the waits for locks and jobs', async () => {
