@@ -331,6 +331,13 @@ export function* dotsOf(clock: Clock): Generator<Dot> {
   }
 }
 
+/** The inverse of `dotsOf`. It sorts first, because adding a dot before others shifts them all. */
+export function clockOf(dots: readonly Dot[]): Clock {
+  const clock = new Clock();
+  for (const { actor, n } of dots.toSorted((a, b) => a.n - b.n)) clock.add(actor, n);
+  return clock;
+}
+
 export const dotCountOf = (clock: Clock): number => clock.dotCount;
 
 /** Returns the parts of `from`–`to` of `actor` that are not in `clock`, in order. */

@@ -37,6 +37,8 @@ const HEAD = 3;
 export const SPLIT_MIN = 32;
 /** The least that a reset tombstone spends on a chain. */
 const MARKED_CHAIN_BYTES = 11;
+/** Parsing this many bytes of chains costs as much as reading a dot. */
+export const PARSED_BYTES_A_DOT = 8;
 const NOBODY = '\0\0\0\0\0\0\0\0' as Actor;
 /** Length of a key after its path: a letter and an actor. */
 const SUFFIX_BYTES = 9;
@@ -125,6 +127,14 @@ export class SplitRow implements Row {
   shareOf(actor: Actor, live: readonly Entry[]): bigint {
     const body = this.#store.get(`${this.#prefix}m${actor}`) ?? NO_BYTES;
     return this.#guarded(() => counterValue([...live, { actor, n: 0, time: 0, kind: 'ghost', expires: 0, body }]));
+  }
+
+  /** Returns the work of changing the live dots of these actors, as a number of dots. */
+  costOf(actors: Iterable<Actor>): number {
+    let bytes = 0;
+    for (const actor of actors)
+      for (const letter of 'lm') bytes += this.#store.get(this.#prefix + letter + actor)?.length ?? 0;
+    return this.head.tombstones.intervalCount + bytes / PARSED_BYTES_A_DOT;
   }
 
   /** `entries` must be all live dots of certain actors. */

@@ -18,13 +18,13 @@
  * Sources: Gonçalves et al., *DottedDB* (2017), §III (node clock, key log); Brown et al., *Big(ger) sets* (2016) for
  * the decomposition of containers into records.
  */
-import { Clock } from './clock.ts';
+import { Clock, type DotSet } from './clock.ts';
 import { readStored } from './corruption.ts';
 import { type Actor, type Dot, NUMBERS_END } from './dot.ts';
 import { HearsayError } from './error.ts';
 import { Lists } from './list-counts.ts';
 import type { Path } from './path.ts';
-import { EMPTY_ROW, type Entry, type EntryKind, join, pushed, type Row, type SentRecord } from './record.ts';
+import { EMPTY_ROW, type Entry, join, pushed, type Row, type SentRecord, without } from './record.ts';
 import type { Key, OrderedStore } from './store.ts';
 import type { Timestamp } from './timestamp.ts';
 
@@ -53,6 +53,9 @@ export interface Decision {
   readonly expires: number;
 }
 
+/** A payload to be written with a given timestamp. */
+export type TimedValue = Pick<Entry, 'time' | 'expires' | 'body'>;
+
 export interface HeldDot extends Dot {
   readonly path: Path;
 }
@@ -71,9 +74,24 @@ const WALK_GAP_MAX = 16;
 /** The first page is small, because many readers stop after a few rows. Page sizes then double up to the maximum. */
 const ROWS_PAGE_MIN = 8;
 const ROWS_PAGE_MAX = 256;
+/** A page ends early once its records with several dots take this much memory. */
+const ROWS_PAGE_BYTES_MAX = 16 * 2 ** 20;
+const DECODED_DOT_BYTES = 200;
 
 /** Number of dead dots looked up at a time. The dots of one actor often share a page of the index. */
 const DEAD_DOTS_MAX = 256;
+
+/**
+ * A record with this many dots is *wide*. Most records have one, but a peer can send thousands. Code that goes through
+ * dots must not read or write a wide record once for each of them.
+ */
+export const WIDE_DOTS = 32;
+
+/** Returns the number of dots in a whole row. Reads only the head of a split counter. */
+export const widthOf = (row: Row): number =>
+  row.head === undefined ? row.entries.length : row.head.liveCount + row.head.tombstones.dotCount;
+
+export const isWide = (row: Row): boolean => widthOf(row) >= WIDE_DOTS;
 
 export class Records {
   /** Read-only for callers. */
@@ -135,11 +153,17 @@ export class Records {
    */
   *rows(start: Path, end: Path, reverse = false, limit = ROWS_PAGE_MIN): Generator<readonly [Path, Row]> {
     for (; ; limit = Math.min(2 * limit, ROWS_PAGE_MAX)) {
-      const page = Array.from(this.#rows.range(start, end, { reverse, limit }));
+      const page: (readonly [Path, Row])[] = [];
+      let bytes = 0;
+      for (const row of this.#rows.range(start, end, { reverse, limit })) {
+        page.push(row);
+        bytes += conflictBytesOf(row[1]);
+        if (bytes > ROWS_PAGE_BYTES_MAX) break;
+      }
       const { revision } = this;
       for (const row of page) yield revision === this.#revision ? row : [row[0], this.read(row[0])];
       const last = page.at(-1)?.[0];
-      if (last === undefined || page.length < limit) return;
+      if (last === undefined || (page.length < limit && bytes <= ROWS_PAGE_BYTES_MAX)) return;
       if (reverse) end = last;
       else start = `${last}\x00`;
     }
@@ -179,6 +203,19 @@ export class Records {
     return Array.from(this.tombstoneDots.range(start, '\u0100', { limit }), ([key]) => dotOfKey(key));
   }
 
+  /** Groups the held dots among `dots` by their record. */
+  byPath(dots: Iterable<Dot>): Map<Path, Clock> {
+    const groups = new Map<Path, Clock>();
+    for (const { actor, n } of dots) {
+      const path = this.pathOf(actor, n);
+      if (path === null) continue;
+      const group = groups.get(path) ?? new Clock();
+      groups.set(path, group);
+      group.add(actor, n);
+    }
+    return groups;
+  }
+
   /** Returns the path that holds a dot, or null if the dot is not held. */
   pathOf(actor: Actor, n: number): Path | null {
     return this.dots.get(keyOfDot(actor, n)) ?? null;
@@ -207,6 +244,22 @@ export class Records {
     return dot;
   }
 
+  /** Adds one live event of this replica's actor for each value, in a single write. The events replace `replaced`. */
+  addAll(path: Path, replaced: DotSet, values: readonly TimedValue[]): Dot[] {
+    const actor = this.actor;
+    if (actor === null) throw needsActor('NoActor');
+    const last = this.clock.max(actor);
+    if (last + values.length >= NUMBERS_END) throw needsActor('ActorInUse');
+    const before = this.read(path);
+    const kept = before.entries.filter((entry) => !replaced.has(entry.actor, entry.n));
+    const added = values.map(
+      ({ time, expires, body }, i): Entry => ({ actor, n: last + 1 + i, time, kind: 'live', expires, body }),
+    );
+    this.write(path, before, { entries: [...kept, ...added], causalContext: before.causalContext });
+    for (const { n } of added) this.learn(actor, n, n);
+    return added.map(({ n }) => ({ actor, n }));
+  }
+
   /**
    * Joins the records of a peer whose clock is `advertised`, and then adds that clock to the local one. `records` must
    * include every record in which the peer holds a dot that the local clock lacks.
@@ -227,25 +280,37 @@ export class Records {
    */
   removeDead(scope: Clock, held: Clock): void {
     const dead = scope.minus(held);
-    while (!dead.isEmpty)
-      for (const { actor, n, path } of this.walk(dead, DEAD_DOTS_MAX))
-        this.#remove(path, this.readOf(path, [actor]), actor, n, 'live');
+    // The wide records that have lost all their dead dots. Of a split counter, only one actor's dots are read at a time.
+    const done = new Set<string>();
+    for (const rest = dead.clone(); !rest.isEmpty; )
+      for (const { actor, path } of this.walk(rest, DEAD_DOTS_MAX)) {
+        if (done.has(path) || done.has(path + actor)) continue;
+        const row = this.readOf(path, [actor]);
+        if (row.entries.length >= WIDE_DOTS) done.add(row.isPartial ? path + actor : path);
+        this.#remove(path, row, (entry) => entry.kind === 'live' && dead.has(entry.actor, entry.n));
+      }
+  }
+
+  /** Like `dropTombstones`, for one dot. */
+  dropTombstone(actor: Actor, n: number): void {
+    for (const [path, dots] of this.byPath([{ actor, n }])) this.dropTombstones(path, this.read(path), dots);
   }
 
   /**
-   * Drops a tombstone and raises its actor's GC watermark. Does nothing if the tombstone is not held. The caller must
-   * know that dropping it is safe, and may pass the path and row if it has them.
+   * Drops the tombstones among `dots` from the current row at `path`, and raises their actors' GC watermarks. The caller
+   * must know that dropping them is safe.
    */
-  dropTombstone(actor: Actor, n: number, path = this.pathOf(actor, n) ?? '', before = this.read(path)): void {
-    if (this.#remove(path, before, actor, n, 'ghost')) this.raiseWatermark(actor, n);
+  dropTombstones(path: Path, row: Row, dots: DotSet): void {
+    const dropped = this.#remove(path, row, ({ kind, actor, n }) => kind === 'ghost' && dots.has(actor, n));
+    for (const { actor, n } of dropped) this.raiseWatermark(actor, n);
   }
 
-  /** Removes one dot from its record. Returns false if no such dot of that kind is held. */
-  #remove(path: Path, before: Row, actor: Actor, n: number, kind: EntryKind): boolean {
-    const entries = before.entries.filter((entry) => entry.n !== n || entry.actor !== actor || entry.kind !== kind);
-    const isThere = entries.length < before.entries.length;
-    if (isThere) this.write(path, before, { entries, causalContext: before.causalContext });
-    return isThere;
+  /** Removes the dots that `isMeant` selects from a record, and returns them. */
+  #remove(path: Path, before: Row, isMeant: (entry: Entry) => boolean): Entry[] {
+    const removed = before.entries.filter(isMeant);
+    if (removed.length > 0)
+      this.write(path, before, { entries: without(before.entries, removed), causalContext: before.causalContext });
+    return removed;
   }
 
   raiseWatermarks(watermarks: Clock): void {
@@ -293,6 +358,12 @@ export class Records {
     this.dots.put(key, path);
     if (entry.kind === 'ghost') this.tombstoneDots.put(key, null);
   }
+}
+
+/** Estimates the memory of a decoded row with several dots. Returns 0 for any other, which one value's limit bounds. */
+function conflictBytesOf(row: Row): number {
+  if (row.head !== undefined) return DECODED_DOT_BYTES * widthOf(row);
+  return row.entries.length < 2 ? 0 : row.entries.reduce((sum, { body }) => sum + DECODED_DOT_BYTES + body.length, 0);
 }
 
 /** `NoActor`: no actor is set. `ActorInUse`: the actor has written before, here or elsewhere. */

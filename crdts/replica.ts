@@ -139,10 +139,12 @@ export class Replica extends Handles<void> {
   forget(clocks: readonly Uint8Array[]): void {
     const mine = this.#records;
     const all = clocks.map((clock) => Clock.read(new Reader(clock)));
-    for (const { actor, n } of mine.tombstones(Infinity)) {
-      const row = mine.read(mine.pathOf(actor, n) as string);
-      const isMark = row.entries.some((entry) => entry.actor === actor && entry.n === n && entry.body.length > 0);
-      if (!isMark && all.every((clock) => clock.has(actor, n))) mine.dropTombstone(actor, n);
+    for (const path of mine.byPath(mine.tombstones(Infinity)).keys()) {
+      const row = mine.read(path);
+      const stable = new Clock();
+      for (const { actor, n, body } of row.entries)
+        if (body.length === 0 && all.every((clock) => clock.has(actor, n))) stable.add(actor, n);
+      mine.dropTombstones(path, row, stable);
     }
   }
 }

@@ -20,7 +20,7 @@ import { Engine, PATHS_END } from '../../crdts/engine.ts';
 import { HearsayError } from '../../crdts/error.ts';
 import type { Path } from '../../crdts/path.ts';
 import type { Row, SentRecord } from '../../crdts/record.ts';
-import { dotOfKey, keyOfDot } from '../../crdts/records.ts';
+import { dotOfKey, isWide, keyOfDot } from '../../crdts/records.ts';
 import { packView } from './agreement-view.ts';
 import {
   type Alive,
@@ -164,14 +164,19 @@ function* allRecords(engine: Engine, tally: Tally): Generator<BackupPiece | null
   yield piece.take();
 }
 
-/** A record with several new events is written once for each step that finds one of them. */
+/** A record with several new events is written once for each step that finds one of them, unless it is wide. */
 function* changedRecords(engine: Engine, ahead: Clock, tally: Tally): Generator<BackupPiece | null> {
+  const wide = new Set<Path>();
   while (!ahead.isEmpty) {
     const piece = new RecordsPiece(engine, tally);
     const held = engine.walk(ahead, PIECE_RECORDS);
     tally.dots += held.length;
-    for (const [path, dot] of new Map(held.map((each) => [each.path, each])))
-      if (piece.add(path, engine.rowOf(dot))) yield piece.take();
+    for (const [path, dot] of new Map(held.map((each) => [each.path, each]))) {
+      if (wide.has(path)) continue;
+      const row = engine.rowOf(dot);
+      if (isWide(row)) wide.add(path);
+      if (piece.add(path, row)) yield piece.take();
+    }
     yield piece.take();
   }
 }

@@ -39,10 +39,10 @@ export class Refill {
   /** Removes the dots in the piece's range that are in the previous backup's `clock` and that were dropped since. */
   removeDead(alive: Alive, clock: Clock): void {
     const dead = scopeOf(alive, clock).minus(alive.held);
-    while (!dead.isEmpty) {
-      for (const { actor, n, path } of this.engine.walk(dead, 256)) {
+    for (const rest = dead.clone(); !rest.isEmpty; ) {
+      for (const path of new Set(this.engine.walk(rest, 256).map((dot) => dot.path))) {
         const { entries, causalContext } = this.engine.read(path);
-        this.#put(path, { entries: entries.filter((entry) => entry.n !== n || entry.actor !== actor), causalContext });
+        this.#put(path, { entries: entries.filter(({ actor, n }) => !dead.has(actor, n)), causalContext });
       }
     }
   }

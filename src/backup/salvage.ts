@@ -8,6 +8,8 @@
  * The clock then contains only the dots that the store holds, so other members resend everything that was lost. The
  * consistency guard of a running node recovers in the same way (src/repair/guard.ts).
  */
+import { type Clock, clockOf } from '../../crdts/clock.ts';
+import { isWide } from '../../crdts/records.ts';
 import { Engine, isCorruptionError, PATHS_END } from '../../crdts/engine.ts';
 import { type Path, SYSTEM } from '../../crdts/path.ts';
 import type { Row } from '../../crdts/record.ts';
@@ -77,21 +79,22 @@ export function settle(store: OrderedStore, gaps: readonly Gap[]): Lost {
 
 function lostIn(engine: Engine): Set<Path> {
   const lost = new Set<Path>();
-  const legible = new Set<Path>();
+  const wide = new Map<Path, Clock>();
   for (let after: HeldDot | undefined; ; ) {
     const page = engine.indexed(DOTS_AT_ONCE, after);
-    for (const held of page) if (!lost.has(held.path) && !isHeld(engine, held, legible)) lost.add(held.path);
+    for (const held of page) if (!lost.has(held.path) && !isHeld(engine, held, wide)) lost.add(held.path);
     after = page.at(-1);
     if (page.length < DOTS_AT_ONCE) return lost;
   }
 }
 
-/** `legible` holds the large counters that were checked, so that each is read only once. */
-function isHeld(engine: Engine, held: HeldDot, legible: Set<Path>): boolean {
+/** `wide` has the dots of the wide records that were checked, so that each is read only once. */
+function isHeld(engine: Engine, held: HeldDot, wide: Map<Path, Clock>): boolean {
+  const dots = wide.get(held.path);
+  if (dots !== undefined) return dots.has(held.actor, held.n);
   try {
     const row = engine.rowOf(held);
-    if (legible.has(held.path)) return true;
-    if (row.liveOf !== undefined) legible.add(held.path);
+    if (isWide(row)) wide.set(held.path, clockOf(row.entries));
     return isLegible(held.path, row);
   } catch (error) {
     if (isCorruptionError(error)) return false;

@@ -392,18 +392,10 @@ export class Identity {
    */
   #namedByMarks(): ReadonlySet<Actor> {
     const named = new Set<Actor>();
-    for (const { actor, n } of this.#engine.tombstones(MARKS_READ)) {
-      const path = this.#engine.pathOf(actor, n);
-      const mark =
-        path === null
-          ? undefined
-          : this.#engine
-              .read(path)
-              .entries.find(
-                (entry) => entry.kind === 'ghost' && entry.body.length > 0 && entry.actor === actor && entry.n === n,
-              );
-      if (mark !== undefined) for (const chain of readMark(mark.body)) named.add(chain.actor);
-    }
+    const engine = this.#engine;
+    for (const [path, dots] of engine.byPath(engine.tombstones(MARKS_READ)))
+      for (const { kind, actor, n, body } of engine.read(path).entries)
+        if (kind === 'ghost' && dots.has(actor, n)) for (const chain of readMark(body)) named.add(chain.actor);
     return named;
   }
 

@@ -9,6 +9,7 @@ import type { Actor } from '../../crdts/dot.ts';
 import { type Path, SYSTEM } from '../../crdts/path.ts';
 import type { Row } from '../../crdts/record.ts';
 import { decodeValue } from '../../crdts/types/register.ts';
+import { NAME_CHARS_MAX } from '../protocol/messages.ts';
 import {
   ADDRESS_CHARS_MAX,
   ADDRESSES_MAX,
@@ -52,17 +53,23 @@ export function encodeRuns(runs: readonly Run[]): Uint8Array {
 
 /** Several processes may have written the record concurrently. Their lists of runs are merged. */
 export function recordOf(node: string, row: Row | null | undefined): NodeRecord | undefined {
-  let record: NodeRecord | undefined;
-  for (const { kind, body } of row?.entries ?? [])
-    if (kind === 'live') record = readRecord(node, body, record) ?? record;
-  return record;
+  let entry: MemberEntry | undefined;
+  const runs = new Map<Actor, Run>();
+  for (const { kind, body } of row?.entries ?? []) {
+    const version = kind === 'live' ? readRecord(node, body) : null;
+    if (version === null) continue;
+    entry = entry === undefined ? version.entry : mergeEntries(entry, version.entry);
+    for (const run of version.runs) addRun(runs, run);
+  }
+  return entry && { entry, runs: [...runs.values()] };
 }
 
-/**
- * Returns null if the record is malformed, which is possible because it came from a peer. Merges in `other`, a
- * concurrent version.
- */
-export function readRecord(node: string, body: Uint8Array, other?: NodeRecord): NodeRecord | null {
+function addRun(runs: Map<Actor, Run>, { actor, sinceMs, ended }: Run): void {
+  runs.set(actor, { actor, sinceMs, ended: Math.max(ended, runs.get(actor)?.ended ?? 0) });
+}
+
+/** Returns null if the record is malformed, which is possible because it came from a peer. */
+export function readRecord(node: string, body: Uint8Array): NodeRecord | null {
   try {
     // Records from the earliest builds end after the runs.
     const items = decodeValue(body) as unknown[];
@@ -71,19 +78,29 @@ export function readRecord(node: string, body: Uint8Array, other?: NodeRecord): 
       return null;
     const status = statusOf(rank);
     if (status === null || !Number.isSafeInteger(incarnation) || !isAddressList(addresses)) return null;
-    const runs = new Map(other?.runs.map((run) => [run.actor, run]));
+    const runs = new Map<Actor, Run>();
     const reader = new Reader(packed);
-    while (!reader.done) {
-      const actor = reader.byteString(8) as Actor;
-      const sinceMs = reader.varint() * 1000;
-      const ended = Math.max(reader.varint(), runs.get(actor)?.ended ?? 0);
-      runs.set(actor, { actor, sinceMs, ended });
-    }
-    const entry: MemberEntry = { node, name, role, incarnation: incarnation as number, status, addresses };
-    return { entry: other === undefined ? entry : mergeEntries(other.entry, entry), runs: [...runs.values()] };
+    while (!reader.done)
+      addRun(runs, { actor: reader.byteString(8) as Actor, sinceMs: reader.varint() * 1000, ended: reader.varint() });
+    // Reports repeat a name for each of the node's writes.
+    const shown = name.slice(0, NAME_CHARS_MAX);
+    const entry: MemberEntry = { node, name: shown, role, incarnation: incarnation as number, status, addresses };
+    return { entry, runs: [...runs.values()] };
   } catch {
     return null;
   }
+}
+
+/** Up to this many runs are searched, which saves a map for each of a member's leaves. */
+const SEARCHED_RUNS_MAX = 16;
+const RUNS = new WeakMap<NodeRecord, ReadonlyMap<Actor, Run>>();
+
+/** Returns an actor's run in constant time. A leaf can list 100,000 runs. */
+export function runOf(record: NodeRecord, actor: Actor): Run | undefined {
+  if (record.runs.length <= SEARCHED_RUNS_MAX) return record.runs.find((run) => run.actor === actor);
+  const runs = RUNS.get(record) ?? new Map(record.runs.map((run) => [run.actor, run]));
+  RUNS.set(record, runs);
+  return runs.get(actor);
 }
 
 /** A node cannot declare itself removed. */

@@ -20,7 +20,7 @@ import { NO_BYTES, type Row } from '../../crdts/record.ts';
 import { SortedMap } from '../../crdts/sorted-map.ts';
 import type { Key, OrderedStore } from '../../crdts/store.ts';
 import { endOfKeys } from '../../crdts/stored-map.ts';
-import { type NodeRecord, NODES, pathOfNode, recordOf, REMOVALS } from './node-record.ts';
+import { type NodeRecord, NODES, pathOfNode, recordOf, REMOVALS, runOf } from './node-record.ts';
 
 /** With more index entries than this, the index is stored. Reading that many records takes about 5 ms. */
 const UNSTORED_ENTRIES_MAX = 256;
@@ -135,9 +135,7 @@ export class NodeTable {
   /** If a member and a leaf both claim an actor, the member wins. A leaf can claim any actor that is not yet known. */
   nodeOf(actor: Actor): string | null {
     return cached(this.#nodeOfActor, actor, () => {
-      const claims = this.#recordsAt(this.#actorPrefix + actor).filter(({ runs }) =>
-        runs.some((run) => run.actor === actor),
-      );
+      const claims = this.#recordsAt(this.#actorPrefix + actor).filter((record) => runOf(record, actor) !== undefined);
       return (claims.findLast(({ entry }) => entry.role === 'member') ?? claims.at(-1))?.entry.node ?? null;
     });
   }

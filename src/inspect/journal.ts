@@ -12,11 +12,11 @@
  *
  * Each entry stores the total size of all earlier entries, so enforcing the limits needs no separate counter on disk.
  */
-import { Reader, Writer } from '../../crdts/bytes.ts';
+import { Reader, toByteString, Writer } from '../../crdts/bytes.ts';
 import type { Actor, Dot } from '../../crdts/dot.ts';
 import { keyOfNumber, numberOfKey } from '../../crdts/engine.ts';
 import { parsePath, type Path, SYSTEM } from '../../crdts/path.ts';
-import { type Entry, type Row, readRow, writeRow } from '../../crdts/record.ts';
+import { type Entry, ofKind, type Row, readRow, writeRow } from '../../crdts/record.ts';
 import type { OrderedStore } from '../../crdts/store.ts';
 import { StoredMap } from '../../crdts/stored-map.ts';
 import { chainBegin } from '../../crdts/types/counter.ts';
@@ -106,8 +106,11 @@ export class Journal {
     const gone = before.entries.filter((entry) => entry.kind === 'live' && !left.has(entry));
     if (gone.length === 0) return;
     const replacedBy = replacerOf(before, after);
+    const isCounter = parsePath(path).type === 'counter';
+    const kept = new Set(ofKind(after.entries, 'live').map((entry) => contentOf(entry, isCounter)));
     for (const entry of gone) {
-      if (isKept(path, entry, after.entries)) continue;
+      const content = contentOf(entry, isCounter);
+      if (content !== null && kept.has(content)) continue;
       this.#add(path, { entry, replacedBy, atMs: Math.max(0, Math.floor(nowMs)) });
     }
   }
@@ -180,22 +183,15 @@ const BYTES = { encode: (bytes: Uint8Array): Uint8Array => bytes, decode: (bytes
 /** The approximate stored size of an entry in both maps. */
 const sizeOf = (path: Path, { body }: Entry): number => 2 * path.length + body.length + 64;
 
-/** True if a new dot carries the entry forward: the same value rewritten, or the same counter chain extended. */
-function isKept(path: Path, entry: Entry, after: readonly Entry[]): boolean {
-  const isCounter = parsePath(path).type === 'counter';
-  return after.some((other) => {
-    if (other.kind !== 'live') return false;
-    if (isCounter) return other.actor === entry.actor && beginOf(other) === beginOf(entry);
-    return other.body.length === entry.body.length && other.body.every((byte, i) => byte === entry.body[i]);
-  });
-}
-
-/** Returns NaN, which equals no other chain's start, if the entry is corrupt. */
-function beginOf(entry: Entry): number {
+/**
+ * A new dot with the same content carries an entry forward: it rewrites the same value, or extends the same counter
+ * chain. Returns null if the entry is corrupt.
+ */
+function contentOf(entry: Entry, isCounter: boolean): string | null {
   try {
-    return chainBegin(entry);
+    return isCounter ? entry.actor + chainBegin(entry) : toByteString(entry.body);
   } catch {
-    return Number.NaN;
+    return null;
   }
 }
 

@@ -21,14 +21,14 @@
 import { corruptionOf } from './corruption.ts';
 import { hex } from '../protocol/terms.ts';
 import { fromByteString } from '../../crdts/bytes.ts';
-import type { Clock } from '../../crdts/clock.ts';
+import { type Clock, clockOf } from '../../crdts/clock.ts';
 import { type Dot, formatDot } from '../../crdts/dot.ts';
 import { DotIndex } from '../../crdts/dot-index.ts';
 import { HearsayError } from '../../crdts/error.ts';
 import { type Engine, keyOfNumber, numberOfKey, PATHS_END } from '../../crdts/engine.ts';
 import type { Path } from '../../crdts/path.ts';
-import { type Entry, expiryOf, type Row } from '../../crdts/record.ts';
-import { dotOfKey, keyOfDot } from '../../crdts/records.ts';
+import { type Entry, expiryOf, ofKind, type Row } from '../../crdts/record.ts';
+import { dotOfKey, isWide, keyOfDot } from '../../crdts/records.ts';
 import type { Key, OrderedStore } from '../../crdts/store.ts';
 import { endOfKeys } from '../../crdts/stored-map.ts';
 import { Fingerprint } from '../repair/fingerprint.ts';
@@ -166,6 +166,8 @@ class Verification {
   readonly #causalContext: Clock;
   /** The numbers of the shared causal contexts already found to be within that union. */
   readonly #accounted = new Set<number>();
+  /** The dots of the wide records, which would otherwise be read again for each of their index entries. */
+  readonly #wide = new Map<Path, { readonly live: Clock; readonly tombstones: Clock }>();
   /** The number of entries that each index should have for the records read. */
   readonly #expected = { ...NO_COUNTS };
   #records = 0;
@@ -257,6 +259,11 @@ class Verification {
     if (corruption !== null) this.#found(corruption, path);
     if (row === null) return;
     this.#sum.addRow(path, row);
+    if (isWide(row))
+      this.#wide.set(path, {
+        live: clockOf(ofKind(row.entries, 'live')),
+        tombstones: clockOf(ofKind(row.entries, 'ghost')),
+      });
     this.#bytes += path.length;
     if (corruption !== 'dot-twice') for (const entry of row.entries) this.#checkEntry(path, entry);
     const expires = expiryOf(row.entries);
@@ -323,6 +330,8 @@ class Verification {
 
   #checkDot(key: Key, path: Path): void {
     const dot = dotOfKey(key);
+    const wide = this.#wide.get(path);
+    if (wide !== undefined && (wide.live.has(dot.actor, dot.n) || wide.tombstones.has(dot.actor, dot.n))) return;
     // An unreadable record has already been reported.
     if (this.#engine.storedEntry(path, dot) === undefined) this.#found('record-missing', path, dot);
   }
@@ -330,6 +339,7 @@ class Verification {
   #checkTombstone(key: Key): void {
     const dot = dotOfKey(key);
     const path = this.#engine.pathOf(dot.actor, dot.n);
+    if (path !== null && this.#wide.get(path)?.tombstones.has(dot.actor, dot.n)) return;
     const entry = path === null ? undefined : this.#engine.storedEntry(path, dot);
     if (entry !== null && entry?.kind !== 'ghost') this.#found('ghost-stray', path, dot);
   }

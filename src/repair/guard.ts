@@ -38,9 +38,10 @@
  * because the context reaches every member with its record, and there removes the same values that the event removed.
  */
 import type { Dot } from '../../crdts/dot.ts';
-import { PATHS_END } from '../../crdts/engine.ts';
+import { type HeldDot, PATHS_END } from '../../crdts/engine.ts';
 import { type Path, SYSTEM } from '../../crdts/path.ts';
 import type { Row, SentRecord } from '../../crdts/record.ts';
+import { isWide } from '../../crdts/records.ts';
 import type { Core, Now } from '../sync/core.ts';
 import { bucketOf, FINGERPRINT_BYTES, Fingerprint, PATH_BUCKETS } from './fingerprint.ts';
 import type { Link } from '../sync/link.ts';
@@ -70,6 +71,11 @@ interface Pass {
   at: Path;
   /** The last dot checked in the index scan. */
   after: Dot | undefined;
+  /**
+   * For each wide record, how many more index entries may refer to it. Counting them avoids reading the record for each.
+   * Infinity if the record has changed since it was read.
+   */
+  readonly wide: Map<Path, number>;
   readonly sum: Fingerprint;
   /** Per-bucket sums for an audit. Null for a scrub. */
   readonly buckets: readonly Fingerprint[] | null;
@@ -176,7 +182,7 @@ export class Guard {
   }
 
   #newPass(buckets: readonly Fingerprint[] | null): Pass {
-    return { at: '', after: undefined, sum: new Fingerprint(this.#hash), buckets };
+    return { at: '', after: undefined, wide: new Map(), sum: new Fingerprint(this.#hash), buckets };
   }
 
   /** Called when a change to the record at `path` has changed the running sum by `difference`. */
@@ -184,6 +190,7 @@ export class Guard {
     this.#changeCount++;
     const pass = this.#pass;
     if (pass === null || path >= pass.at) return;
+    if (pass.wide.has(path)) pass.wide.set(path, Number.POSITIVE_INFINITY);
     pass.sum.add(difference);
     pass.buckets?.[this.#bucketOf(path)]?.add(difference);
   }
@@ -231,9 +238,21 @@ export class Guard {
     const rowsMax = isScrub ? SCRUB_ROWS : ROWS_A_TICK;
     if (pass.at < PATHS_END) return this.#readRows(pass, rowsMax, isScrub ? SCRUB_BYTES : Number.POSITIVE_INFINITY);
     const page = this.#core.engine.indexed(rowsMax, pass.after);
-    for (const held of page) this.#core.engine.rowOf(held);
+    for (const held of page) this.#checkIndexed(pass, held);
     pass.after = page.at(-1);
     if (page.length < rowsMax) this.#finish(pass);
+  }
+
+  /** Throws `RecordDamaged` if the record lacks the dot. */
+  #checkIndexed({ wide }: Pass, held: HeldDot): void {
+    const left = wide.get(held.path);
+    if (left === undefined) {
+      if (isWide(this.#core.engine.rowOf(held))) wide.set(held.path, Number.POSITIVE_INFINITY);
+      return;
+    }
+    wide.set(held.path, left - 1);
+    // Each dot of the record was found in the index, so a further entry is for a dot that the record has lost.
+    if (left === 0) this.corrupt(held.path);
   }
 
   #readRows(pass: Pass, rowsMax: number, bytesMax: number): void {
@@ -253,6 +272,7 @@ export class Guard {
       pass.sum.addRow(path, row);
       pass.buckets?.[this.#bucketOf(path)]?.addRow(path, row);
       bytes += bytesOf(row);
+      if (isWide(row)) pass.wide.set(path, row.entries.length);
       areIndexed = row.entries.every((entry) => engine.isIndexed(path, entry));
     }
     if (!areIndexed) return this.#recover();

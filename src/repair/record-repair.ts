@@ -28,7 +28,7 @@ import { Clock } from '../../crdts/clock.ts';
 import { formatDot } from '../../crdts/dot.ts';
 import type { Engine } from '../../crdts/engine.ts';
 import type { Path } from '../../crdts/path.ts';
-import { type Entry, EMPTY_ROW, type Row, type SentRecord } from '../../crdts/record.ts';
+import { type Entry, EMPTY_ROW, type Row, type SentRecord, without } from '../../crdts/record.ts';
 import { Fingerprint, FINGERPRINT_BYTES } from './fingerprint.ts';
 import type { Link } from '../sync/link.ts';
 
@@ -100,9 +100,7 @@ export class RecordRepair {
   /** Called when a record changes. Tracks resent events, which may be part of `owed`. */
   changed(path: Path, before: Row, after: Row): void {
     if (this.#isReplacing) return;
-    const come = after.entries.filter(
-      (entry) => !before.entries.includes(entry) && this.known.has(entry.actor, entry.n),
-    );
+    const come = without(after.entries, before.entries).filter(({ actor, n }) => this.known.has(actor, n));
     if (come.length > 0) this.#returned.add(this.#changeOf(path, EMPTY_ROW.entries, come));
   }
 
@@ -113,9 +111,9 @@ export class RecordRepair {
     let bytes = 0;
     for (const { mine, theirs } of candidates.values()) bytes += mine.body.length + theirs.body.length;
     for (const { path, entries } of records) {
-      const row = this.#engine.read(path);
+      const held = new Map(this.#engine.read(path).entries.map((entry) => [entry.actor + entry.n, entry]));
       for (const theirs of entries) {
-        const mine = row.entries.find(({ actor, n }) => actor === theirs.actor && n === theirs.n);
+        const mine = held.get(theirs.actor + theirs.n);
         if (mine === undefined || !isOtherwise(mine, theirs) || candidates.size >= CANDIDATES_MAX) continue;
         const change = this.#changeOf(path, [mine], [theirs]);
         bytes += mine.body.length + theirs.body.length;

@@ -9,6 +9,7 @@
  */
 import type { Path } from '../../crdts/path.ts';
 import type { Row } from '../../crdts/record.ts';
+import { WIDE_DOTS } from '../../crdts/records.ts';
 import type { Key, OrderedStore, RangeOptions } from '../../crdts/store.ts';
 
 /** Changed paths recorded per batch. Beyond this, change feeds walk the dot index instead. */
@@ -54,8 +55,10 @@ export class Batches {
 /** False if only tombstones were added or removed, which readers do not see. */
 const isLiveChanged = (before: Row, after: Row): boolean => hasMoreLive(after, before) || hasMoreLive(before, after);
 
-function hasMoreLive(one: Row, other: Row): boolean {
-  for (const entry of one.entries) if (entry.kind === 'live' && !other.entries.includes(entry)) return true;
+function hasMoreLive({ entries }: Row, other: Row): boolean {
+  const wide = other.entries.length < WIDE_DOTS ? null : new Set(other.entries);
+  for (const entry of entries)
+    if (entry.kind === 'live' && !(wide?.has(entry) ?? other.entries.includes(entry))) return true;
   return false;
 }
 

@@ -40,6 +40,7 @@ import type { HeldDot } from '../../crdts/engine.ts';
 import { HearsayError } from '../../crdts/error.ts';
 import type { Path } from '../../crdts/path.ts';
 import type { Entry, Row } from '../../crdts/record.ts';
+import { WIDE_DOTS } from '../../crdts/records.ts';
 import { POSITION_INTERVALS_MAX } from '../sync/clock-bases.ts';
 
 /** What a feed reads from: the engine. */
@@ -271,6 +272,8 @@ export class Feed {
       const item = this.#state(path);
       bytes += bytesOf(item);
       items.push(item);
+      // The other dots of a wide record would lead to it again on each later page.
+      if (item.entries.length >= WIDE_DOTS) for (const { actor, n } of item.entries) remaining.remove(actor, n);
     }
     phase.met = phase.met.slice(items.length);
     // The walk is ahead of the reported items, so the position stays until they catch up.

@@ -10,7 +10,7 @@
  */
 import { type Actor, type Dot, formatActor } from '../../crdts/dot.ts';
 import type { Path } from '../../crdts/path.ts';
-import type { Row } from '../../crdts/record.ts';
+import { namesOf, type Row } from '../../crdts/record.ts';
 import { notPermitted } from '../cluster/grants.ts';
 import { pathOfNode } from '../cluster/node-record.ts';
 import type { Core } from '../sync/core.ts';
@@ -57,10 +57,9 @@ export class OwnEvents {
    */
   received(path: Path, before: Row, after: Row): void {
     if (path !== pathOfNode(this.#core.identity.node)) return;
-    for (const { kind, actor, n } of after.entries) {
-      const isNews = !before.entries.some((entry) => entry.actor === actor && entry.n === n);
-      if (kind === 'live' && isNews) this.#noteWentBack(actor);
-    }
+    const known = namesOf(before.entries);
+    for (const { kind, actor, n } of after.entries)
+      if (kind === 'live' && !known.has(actor + n)) this.#noteWentBack(actor);
   }
 
   #noteWentBack(actor: Actor): void {

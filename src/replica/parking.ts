@@ -20,7 +20,7 @@
 import { Clock } from '../../crdts/clock.ts';
 import type { Actor } from '../../crdts/dot.ts';
 import { type Path, SYSTEM } from '../../crdts/path.ts';
-import type { Row } from '../../crdts/record.ts';
+import { type Row, without } from '../../crdts/record.ts';
 import { NODES, pathOfNode, readRecord, REMOVALS } from '../cluster/node-record.ts';
 import type { Message } from '../protocol/messages.ts';
 import { ClockLog, type Position } from '../sync/clock-log.ts';
@@ -241,9 +241,9 @@ export class Parking implements ParkingHooks {
 
   /** Wakes the links that hold the record. `source` is the link that caused the change, if any. */
   changed(path: Path, before: Row, after: Row, source: Link | null): void {
-    const isAdded = after.entries.some((entry) => !before.entries.includes(entry));
+    const isAdded = without(after.entries, before.entries).length > 0;
     // Dropping a tombstone means nothing to a leaf.
-    if (!isAdded && before.entries.every((entry) => entry.kind === 'ghost' || after.entries.includes(entry))) return;
+    if (!isAdded && without(before.entries, after.entries).every(({ kind }) => kind === 'ghost')) return;
     const isForAll = path.startsWith(SYSTEM) && !path.startsWith(NOTICES) && !this.isOfLeaf(path, before, after);
     if (isForAll && !path.startsWith(NODES) && !path.startsWith(REMOVALS)) return;
     for (const link of isForAll ? this.#parked.keys() : this.#index.at(path)) {

@@ -7,10 +7,12 @@
  * normally new, which ensures that no dot is reused. The exception is a leaf, which may continue where an earlier actor
  * stopped (own-writer-id.ts).
  */
+import type { DotSet } from '../../crdts/clock.ts';
 import type { Actor, Dot } from '../../crdts/dot.ts';
 import type { Edit } from '../../crdts/engine.ts';
 import { type Path, SYSTEM } from '../../crdts/path.ts';
 import { ofKind, pushed } from '../../crdts/record.ts';
+import type { TimedValue } from '../../crdts/records.ts';
 import { HybridTime } from '../../crdts/timestamp.ts';
 import type { WriterId } from '../cluster/identity.ts';
 import type { Core, Now } from '../sync/core.ts';
@@ -52,6 +54,12 @@ export class Writing {
     const dot = core.engine.apply(edit, time);
     if (dot !== null) written(edit.path, dot);
     return dot;
+  }
+
+  /** Writes several values to one record, each as an event with its own timestamp. The run must have an actor. */
+  addAll(path: Path, replaced: DotSet, values: readonly TimedValue[]): void {
+    const { core, written } = this.#parts;
+    for (const dot of core.engine.addAll(path, replaced, values)) written(path, dot);
   }
 
   /** Applies all edits or none. `before` runs first, as part of the same atomic step. */

@@ -52,6 +52,12 @@ const CAUSAL_CONTEXT_INTERVALS_FREE = 100;
 const GAPS_MAX = 2_500_000;
 const GAPS_FREE = 20_000;
 
+/**
+ * Intervals of one actor in the member's clock up to which a leaf's records may add more. A new interval shifts the later
+ * ones, and each commit stores them all. An honest leaf has seen the events in its gaps, so `checkAhead` stops it first.
+ */
+const LOCAL_INTERVALS_MAX = 5 * CAUSAL_CONTEXT_INTERVALS_MAX;
+
 /** The size limit for a clock or a causal context from a leaf. */
 export const leafClockBytesMax = ({ peer }: Link): number =>
   LEAF_CLOCK_BYTES_MAX + BYTES_AN_ACTOR * peer.localActorCount;
@@ -109,6 +115,22 @@ export function checkCausalContext(engine: Engine, { peer }: Link, records: read
   if (causalContext.intervalCount <= CAUSAL_CONTEXT_INTERVALS_FREE) return;
   causalContext.addAll(engine.causalContext);
   if (causalContext.intervalCount > CAUSAL_CONTEXT_INTERVALS_MAX) throw clockTooLarge();
+}
+
+/** Call before applying a leaf's records. Throws `ClockTooLarge` if they would leave too many gaps in `clock`. */
+export function checkNewGaps(clock: Clock, records: readonly SentRecord[]): void {
+  const names = new Set<string>();
+  const counts = new Map<Actor, number>();
+  const has = (actor: Actor, n: number): boolean => clock.has(actor, n) || names.has(actor + n);
+  for (const { entries } of records)
+    for (const { kind, actor, n } of entries) {
+      if (kind === 'omitted' || clock.has(actor, n)) continue;
+      names.add(actor + n);
+      if (has(actor, n - 1) || has(actor, n + 1)) continue;
+      const count = (counts.get(actor) ?? clock.boundsOf(actor).length / 2) + 1;
+      if (count > LOCAL_INTERVALS_MAX) throw clockTooLarge();
+      counts.set(actor, count);
+    }
 }
 
 const clockTooLarge = (): HearsayError =>

@@ -15,7 +15,8 @@
  */
 import { Clock } from '../../crdts/clock.ts';
 import type { Actor } from '../../crdts/dot.ts';
-import type { Entry, SentRecord } from '../../crdts/record.ts';
+import { PARSED_BYTES_A_DOT, SplitRow } from '../../crdts/large-counters.ts';
+import { type Entry, ofKind, type Row, type SentRecord } from '../../crdts/record.ts';
 import { type Path, SYSTEM } from '../../crdts/path.ts';
 import { type LeafRights, notPermitted, OPERATIONS } from '../cluster/grants.ts';
 import { isEstablished } from '../cluster/membership.ts';
@@ -23,8 +24,9 @@ import { NOTICES, noticesOf } from '../cluster/notices.ts';
 import { MESSAGE_BYTES_MAX } from '../protocol/messages.ts';
 import type { Core } from './core.ts';
 import { isBelow } from './watermarks.ts';
-import { checkCausalContext, checkScopes, leafClockBytesMax } from './leaf-clocks.ts';
+import { checkCausalContext, checkNewGaps, checkScopes, leafClockBytesMax } from './leaf-clocks.ts';
 import type { Link } from './link.ts';
+import { payloadBytesOf, RewriteBudget } from './rewrite-budget.ts';
 import type { Trust } from './trust.ts';
 
 /** Dots per record up to which a leaf may add more. For a counter, it limits the dots of one actor and of one message. */
@@ -34,17 +36,32 @@ const LEAF_RECORD_DOTS_MAX = 20_000;
  * message (weight.ts), with room for the additions of members.
  */
 const LEAF_COUNTER_DOTS_MAX = 400_000;
-/** Total payload of such a record. A reader holds all of it in memory, and version 0.1.0 sends it as one message. */
+/** Tombstones per record up to which a leaf may add more. The record must still fit one message. */
+const LEAF_TOMBSTONES_MAX = 400_000;
+/** Total payload of a record. A reader holds all of it in memory, and version 0.1.0 sends it as one message. */
 const LEAF_RECORD_BYTES_MAX = MESSAGE_BYTES_MAX / 2;
 /** Total payload of a counter. A reset tombstone takes 11 bytes or more per chain, and each chain gets a stored key. */
 const LEAF_COUNTER_BYTES_MAX = 8 * 2 ** 20;
 /** Dots read from the index at a time. */
 const WALK_DOTS = 2_000;
 
+/** Storing this many bytes of a value again costs as much as a dot. */
+const VALUE_BYTES_A_DOT = 256;
+
+/**
+ * Returns the work of changing a whole row, in dots. Of its values, only those that are `kept` are stored again. Reset
+ * tombstones and system records are parsed at every change.
+ */
+function costOf(path: Path, { entries }: Row, kept: readonly Entry[]): number {
+  const parsed = path.startsWith(SYSTEM) ? entries : ofKind(entries, 'ghost');
+  return entries.length + payloadBytesOf(parsed) / PARSED_BYTES_A_DOT + payloadBytesOf(kept) / VALUE_BYTES_A_DOT;
+}
+
 export class LeafTrust implements Trust {
   readonly #core: Core;
   readonly #link: Link;
   readonly #rights: LeafRights;
+  readonly #rewrites = new RewriteBudget();
   /** Events of other writers that the leaf had seen and this node had not when the leaf's round began. */
   #offered = new Clock();
 
@@ -52,41 +69,65 @@ export class LeafTrust implements Trust {
     this.#core = core;
     this.#link = link;
     this.#rights = rights;
+    link.rewrites = this.#rewrites;
   }
 
   get causalContextBytesMax(): number {
     return leafClockBytesMax(this.#link);
   }
 
-  mayKeep(record: SentRecord): boolean {
-    return !this.#isTooLarge(record) && this.#rights.mayKeep(record.path);
+  mayAfford(records: readonly SentRecord[]): boolean {
+    return this.#rewrites.allows(records, this.#link.heardMs);
   }
 
-  /** Whether the joined record would exceed the limits for a leaf. Dots that the leaf has replaced do not count. */
-  #isTooLarge({ path, entries, isPartial }: SentRecord): boolean {
+  mayKeep(record: SentRecord, heldCount: number | null): boolean {
+    return !this.#isTooLarge(record, heldCount) && this.#rights.mayKeep(record.path);
+  }
+
+  /**
+   * Whether the joined record would exceed the limits for a leaf. Dots that the leaf has replaced do not count. Also
+   * charges the leaf for the work on the stored record, which a refusal causes too.
+   */
+  #isTooLarge({ path, entries, isPartial }: SentRecord, heldCount: number | null): boolean {
     const { peer } = this.#link;
-    const { engine } = this.#core;
     const isCounter = path.endsWith('\0c') && !path.startsWith(SYSTEM);
     const dotsMax = isCounter ? LEAF_COUNTER_DOTS_MAX : LEAF_RECORD_DOTS_MAX;
     const added = entries.filter(({ kind }) => kind !== 'omitted');
     if (entries.length > dotsMax || added.length > LEAF_RECORD_DOTS_MAX) return true;
-    const row = engine.read(path);
-    for (const actor of new Set(added.map((entry) => entry.actor)))
-      if ((row.liveOf?.(actor).length ?? 0) + added.length > LEAF_RECORD_DOTS_MAX) return true;
-    if (isPartial) return (row.head?.liveCount ?? row.entries.length) + added.length > dotsMax;
+    const row = this.#core.engine.read(path);
+    const addedCount = added.length + (heldCount ?? 0);
+    const actors = new Set(added.map((entry) => entry.actor));
+    const isActorFull = (actor: Actor): boolean =>
+      (row.liveOf?.(actor).length ?? 0) + added.length > LEAF_RECORD_DOTS_MAX;
+    if (isPartial) {
+      // Write rules see the value of the whole counter.
+      const cost = row instanceof SplitRow && heldCount === null ? row.costOf(actors) : costOf(path, row, []);
+      this.#rewrites.charge(path, cost + (heldCount ?? 0), entries);
+      return [...actors].some(isActorFull) || (row.head?.liveCount ?? row.entries.length) + addedCount > dotsMax;
+    }
     const sent = new Map(entries.map((entry) => [entry.actor + entry.n, entry.kind]));
     const kept = row.entries.filter(({ actor, n }) => {
       const kind = sent.get(actor + n);
       return kind === 'omitted' || (kind === undefined && !peer.has(actor, n));
     });
-    let bytes = 0;
-    for (const { body } of [...kept, ...entries]) bytes += body.length;
-    return added.length + kept.length > dotsMax || bytes > (isCounter ? LEAF_COUNTER_BYTES_MAX : LEAF_RECORD_BYTES_MAX);
+    // A join keeps the tombstones that the leaf has replaced. They pile up while a member is away, so their limit is high.
+    const tombstones = ofKind(row.entries, 'ghost');
+    const isPiledUp =
+      added.some(({ kind }) => kind === 'ghost') && tombstones.length + addedCount > LEAF_TOMBSTONES_MAX;
+    this.#rewrites.charge(path, costOf(path, row, kept) + (heldCount ?? 0), entries);
+    const bytes = payloadBytesOf(kept) + payloadBytesOf(entries);
+    return (
+      isPiledUp ||
+      [...actors].some(isActorFull) ||
+      addedCount + kept.length > dotsMax ||
+      bytes > (isCounter ? LEAF_COUNTER_BYTES_MAX : LEAF_RECORD_BYTES_MAX)
+    );
   }
 
   checkRecords(records: readonly SentRecord[]): void {
     for (const record of records) if (!record.path.startsWith(NOTICES)) this.#rights.check(record);
     checkCausalContext(this.#core.engine, this.#link, records);
+    checkNewGaps(this.#core.engine.clock, records);
   }
 
   join(records: readonly SentRecord[]): void {

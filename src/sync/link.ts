@@ -15,6 +15,7 @@ import { writeIds } from '../protocol/ids.ts';
 import { type Message, SUSPECTS_MAX } from '../protocol/messages.ts';
 import { HeartbeatState } from './heartbeat-state.ts';
 import { PeerClock } from './peer-clock.ts';
+import type { RewriteBudget } from './rewrite-budget.ts';
 import { type Backlog, type Said, SendQueue } from './send-queue.ts';
 import { encodeClock } from './wire-clock.ts';
 
@@ -111,6 +112,8 @@ export class Link {
   notToCome: Clock | null = null;
   /** The number of the peer's last message that was refused in whole or in part. */
   refused = 0;
+  /** For a leaf that has sent records: the work that it may still cause with large ones. */
+  rewrites: RewriteBudget | null = null;
   /** Bytes of records received from the peer. */
   taken = 0;
 

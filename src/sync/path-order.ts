@@ -49,7 +49,7 @@ export class PathOrder {
   isShort(dots: Clock): boolean {
     const most = Math.min(FEW_ROWS, dotCountOf(dots) / DOTS_A_ROW);
     if (most < 1) return false;
-    const isFew = this.#take(most).length < most;
+    const isFew = this.#visit(most, () => true) < most;
     this.#begin();
     return isFew;
   }
@@ -77,19 +77,19 @@ export class PathOrder {
     const records: SentRecord[] = [];
     let bytes = 0;
     for (let lookCount = 0; lookCount < looksMax; ) {
-      const rows = this.#take(ROWS_AT_ONCE);
-      lookCount += ROWS_AT_ONCE;
-      for (const [path, row] of rows) {
+      let isFull = false;
+      const count = this.#visit(ROWS_AT_ONCE, (path, row) => {
         const record = row.entries.some(({ actor, n }) => wanted.has(actor, n)) ? recordOf(path, row) : null;
-        if (record === null) continue;
+        if (record === null) return true;
         bytes += sizeOf(record);
-        if (bytes > bytesMax && records.length > 0) {
-          this.#back(path);
-          return { records, lookCount, isOver: false };
-        }
-        records.push(record);
-      }
-      if (rows.length === ROWS_AT_ONCE) continue;
+        isFull = bytes > bytesMax && records.length > 0;
+        if (isFull) this.#back(path);
+        else records.push(record);
+        return !isFull;
+      });
+      lookCount += ROWS_AT_ONCE;
+      if (isFull) return { records, lookCount, isOver: false };
+      if (count === ROWS_AT_ONCE) continue;
       this.#begin();
       return { records, lookCount, isOver: true };
     }
@@ -98,23 +98,29 @@ export class PathOrder {
 
   /** Reads the next records and adds their dots that are in `seen` to `held`. */
   addHeld(looksMax: number, seen: Clock, held: Clock): Omit<Frame, 'records'> {
-    const rows = this.#take(looksMax);
-    for (const [, { entries }] of rows) for (const { actor, n } of entries) if (seen.has(actor, n)) held.add(actor, n);
-    return { lookCount: rows.length, isOver: rows.length < looksMax };
+    const lookCount = this.#visit(looksMax, (_, { entries }) => {
+      for (const { actor, n } of entries) if (seen.has(actor, n)) held.add(actor, n);
+      return true;
+    });
+    return { lookCount, isOver: lookCount < looksMax };
   }
 
-  /** Returns the next `limit` records, or fewer at the end of the scan. */
-  #take(limit: number): readonly (readonly [Path, Row])[] {
-    const taken: (readonly [Path, Row])[] = [];
+  /**
+   * Visits the next `limit` records, or fewer if the scan ends or `visit` returns false. Returns their number. It keeps
+   * none of them, because each may be large.
+   */
+  #visit(limit: number, visit: (path: Path, row: Row) => boolean): number {
+    let count = 0;
     for (; this.#prefix < this.#prefixes.length; this.#prefix++) {
       const prefix = this.#prefixes[this.#prefix] as Path;
-      for (const row of this.#engine.rows(this.#at > prefix ? this.#at : prefix, endOfPrefix(prefix))) {
-        if (taken.length >= limit) return taken;
-        taken.push(row);
-        this.#at = `${row[0]}\x00`;
+      for (const [path, row] of this.#engine.rows(this.#at > prefix ? this.#at : prefix, endOfPrefix(prefix))) {
+        if (count >= limit) return count;
+        count++;
+        this.#at = `${path}\x00`;
+        if (!visit(path, row)) return count;
       }
     }
-    return taken;
+    return count;
   }
 
   /** Rewinds the scan to a record that was not sent. */

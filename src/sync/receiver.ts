@@ -33,7 +33,7 @@ import type { Actor } from '../../crdts/dot.ts';
 import type { Engine } from '../../crdts/engine.ts';
 import { HearsayError } from '../../crdts/error.ts';
 import { isHashOf } from '../../crdts/hashed-clock.ts';
-import { PATH_BYTES_MAX } from '../../crdts/path.ts';
+import { type Path, PATH_BYTES_MAX } from '../../crdts/path.ts';
 import { readRecords, type SentRecord } from '../../crdts/record.ts';
 import { withChainContext } from '../../crdts/types/counter.ts';
 import {
@@ -98,6 +98,8 @@ export interface Intake {
 export interface Gate {
   /** Called when the clocks have been compared. */
   compared(): void;
+  /** The number of held dots at a path, or null if the peer's writes are not judged. */
+  heldCountAt(path: Path): number | null;
   /** Takes a message's records. It passes to `apply` those that need no verdict, and may hold the others. */
   records(
     records: readonly SentRecord[],
@@ -193,9 +195,7 @@ export class Receiver {
   #records(message: Records): void {
     checkWeight(message.records, this.#trust.causalContextBytesMax);
     const all = readRecords(new Reader(message.records), PATH_BYTES_MAX, true);
-    let good = all
-      .filter((record) => this.#isGood(record))
-      .map((each) => (each.isPartial ? withChainContext(each) : each));
+    let good = this.#goodOf(all).map((each) => (each.isPartial ? withChainContext(each) : each));
     const isRefused = good.length < all.length;
     // ⚑ document-whole: the refused record may be part of a document.
     if (isRefused) good = good.filter(({ path }) => documentsAt(path) === null);
@@ -220,8 +220,17 @@ export class Receiver {
     this.#acknowledge(isRefused);
   }
 
+  /** Returns the records of a message that are not refused. */
+  #goodOf(all: readonly SentRecord[]): SentRecord[] {
+    // Each occurrence of a path would read and write its whole record.
+    refuseUnless(all.length < 2 || new Set(all.map(({ path }) => path)).size === all.length, 'a repeated path');
+    if (this.#trust.mayAfford(all)) return all.filter((record) => this.#isGood(record));
+    this.#core.count('refused: large record changed too often');
+    return [];
+  }
+
   #isGood(record: SentRecord): boolean {
-    if (!this.#trust.mayKeep(record) || !isWellFormed(record)) {
+    if (!this.#trust.mayKeep(record, this.gate?.heldCountAt(record.path) ?? null) || !isWellFormed(record)) {
       this.#core.count('refused: record');
       return false;
     }
@@ -357,7 +366,7 @@ export class Receiver {
     if (this.#core.role === 'leaf') return this.#acknowledge(false);
     checkWeight(message.records, this.#trust.causalContextBytesMax);
     const all = readRecords(new Reader(message.records), PATH_BYTES_MAX);
-    const good = all.filter((record) => this.#isGood(record));
+    const good = this.#goodOf(all);
     this.#intake.arriving(good);
     this.#intake.copied(this.#link, good);
     const copied = this.#core.engine.copy(good);

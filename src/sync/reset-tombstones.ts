@@ -23,9 +23,9 @@
 import { Reader, Writer } from '../../crdts/bytes.ts';
 import { Clock, gapsIn } from '../../crdts/clock.ts';
 import { type Actor, type Dot, formatDot } from '../../crdts/dot.ts';
-import type { Entry, Row } from '../../crdts/record.ts';
+import { type Entry, ofKind, type Row } from '../../crdts/record.ts';
 import { type Chain, chainBegin, readMark } from '../../crdts/types/counter.ts';
-import type { Run } from '../cluster/node-record.ts';
+import { type Run, runOf } from '../cluster/node-record.ts';
 import type { Core, Now } from './core.ts';
 import type { Link } from './link.ts';
 import { encodeClock } from './wire-clock.ts';
@@ -106,10 +106,12 @@ interface Claim {
 
 export class ResetTombstones {
   readonly #core: Core;
-  readonly #dropVouched: (mark: Dot) => void;
+  readonly #dropVouched: (marks: readonly Dot[]) => void;
   readonly #waiting = new Map<string, Waiting>();
   /** The chain for which each large reset tombstone was last kept. At most `MARKS_MAX`. */
   readonly #keptFor = new Map<string, Chain>();
+  /** The names of a row's live chains: by actor for a large counter, otherwise all under null. */
+  readonly #chains = new WeakMap<Row, Map<Actor | null, Set<string>>>();
   readonly #claims = new Map<Link, Claim[]>();
   /** Reset tombstones that each link was recently asked about. */
   readonly #asked = new Map<Link, Clock>();
@@ -120,9 +122,9 @@ export class ResetTombstones {
   readonly #news = new Map<string, { mark: Dot; actors: Set<Actor> }>();
 
   /**
-   * `dropVouched` is called when a member has dropped the tombstone and the local clock contains that member's clock.
+   * `dropVouched` is called when a member has dropped tombstones and the local clock contains that member's clock.
    */
-  constructor(core: Core, dropVouched: (mark: Dot) => void) {
+  constructor(core: Core, dropVouched: (marks: readonly Dot[]) => void) {
     this.#core = core;
     this.#dropVouched = dropVouched;
   }
@@ -165,9 +167,7 @@ export class ResetTombstones {
 
   *#waitsOf(row: Row, mark: Entry, chains: readonly Chain[], grounds: Grounds): Generator<MarkWait> {
     for (const { actor, begin } of chains) {
-      const entries = row.liveOf?.(actor) ?? row.entries;
-      if (entries.some((each) => each.kind === 'live' && each.actor === actor && chainBegin(each) === begin))
-        yield { for: 'chain', actor };
+      if (this.#holdsChain(row, actor, begin)) yield { for: 'chain', actor };
     }
     if (grounds === 'vouched') return;
     if (this.#core.role === 'leaf') return yield { for: 'word' };
@@ -175,6 +175,18 @@ export class ResetTombstones {
     if (heard === null) return yield { for: 'turn' };
     if (grounds === 'heard') for (const { actor } of chains) this.#named.add(this.#core.identity.nodeOf(actor));
     for (const { actor } of chains) yield* this.#unheard(actor, heard);
+  }
+
+  /** Indexes the row's chains as it goes, because a row can have thousands of chains and of reset tombstones. */
+  #holdsChain(row: Row, actor: Actor, begin: number): boolean {
+    const known = this.#chains.get(row) ?? new Map<Actor | null, Set<string>>();
+    this.#chains.set(row, known);
+    const part = row.liveOf === undefined ? null : actor;
+    const names =
+      known.get(part) ??
+      new Set((row.liveOf?.(actor) ?? ofKind(row.entries, 'live')).map((each) => each.actor + chainBegin(each)));
+    known.set(part, names);
+    return names.has(actor + begin);
   }
 
   #heardOf({ actor, n }: Dot): Heard | null {
@@ -232,7 +244,7 @@ export class ResetTombstones {
     const { identity, engine } = this.#core;
     const record = identity.nodes().get(identity.nodeOf(actor) ?? '');
     if (record?.entry.role !== 'leaf' || nodes.has(record.entry.node)) return true;
-    const ended = record.runs.find((run) => run.actor === actor)?.ended ?? 0;
+    const ended = runOf(record, actor)?.ended ?? 0;
     return ended !== 0 && gapsIn(engine.clock, actor, 1, ended).length === 0;
   }
 
@@ -245,7 +257,7 @@ export class ResetTombstones {
     for (const link of this.#core.links.values())
       if (link.isReady && link.info?.node === node) return link.actor !== actor ? null : 'runs';
     if (record?.entry.status === 'left') return this.#hasAll(actor, record.runs) ? null : 'left';
-    return record?.runs.some((run) => run.actor === actor && run.ended !== 0) === true ? null : 'runs';
+    return record !== undefined && (runOf(record, actor)?.ended ?? 0) !== 0 ? null : 'runs';
   }
 
   /**
@@ -348,7 +360,7 @@ export class ResetTombstones {
 
   #apply(claim: Claim, node: string): void {
     if (this.#core.role === 'member') this.#noteHeard(claim, node);
-    for (const mark of claim.dropped.values()) this.#dropVouched(mark);
+    if (claim.dropped.size > 0) this.#dropVouched([...claim.dropped.values()]);
   }
 
   #noteHeard({ known, passedOn }: Claim, node: string): void {

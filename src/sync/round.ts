@@ -31,7 +31,7 @@ import type { Actor, Dot } from '../../crdts/dot.ts';
 import type { HeldDot } from '../../crdts/engine.ts';
 import { hashBytes } from '../../crdts/hashed-clock.ts';
 import { type Path, SYSTEM } from '../../crdts/path.ts';
-import { NO_BYTES, type Row, type SentRecord } from '../../crdts/record.ts';
+import { NO_BYTES, type Row, type SentRecord, without } from '../../crdts/record.ts';
 import { OPERATIONS } from '../cluster/grants.ts';
 import { pathOfNode, REMOVALS } from '../cluster/node-record.ts';
 import { type Core, jittered } from './core.ts';
@@ -224,7 +224,7 @@ export class Round {
   changed(path: Path, before: Row, after: Row): void {
     if (this.#unlisted !== null) spare(this.#spared, before, after);
     if (this.#phase !== 'walking' || this.#changed.has(path)) return;
-    const isLossAhead = before.entries.some((entry) => this.#isAhead(path, entry) && !after.entries.includes(entry));
+    const isLossAhead = without(before.entries, after.entries).some((entry) => this.#isAhead(path, entry));
     if (!isLossAhead || !this.#link.wants(path)) return;
     this.#core.count('round: changed ahead of the walk');
     if (this.#changed.size < this.#changedMax) this.#changed.add(path);
@@ -495,7 +495,7 @@ export class Round {
 /** Adds removed live dots to `spared`, up to a size limit. Beyond it, the peer removes some dots slightly early. */
 function spare(spared: Clock, { entries: before }: Row, { entries: after }: Row): void {
   if (spared.intervalCount >= SPARED_INTERVALS_MAX) return;
-  for (const entry of before) if (entry.kind === 'live' && !after.includes(entry)) spared.add(entry.actor, entry.n);
+  for (const { kind, actor, n } of without(before, after)) if (kind === 'live') spared.add(actor, n);
 }
 
 function only(clock: Clock, actors: readonly Actor[]): Clock {

@@ -11,13 +11,14 @@
  *
  * Dropping a tombstone late only costs 30 bytes. Dropping one too early is also safe, and can happen when a member is
  * restored from a backup that lacks it. The replica remembers the highest dot that it has dropped per actor (the *GC
- * watermark*; Engine.dropTombstone). A peer that lacks a dot up to there gets a *full* anti-entropy round, which tells
+ * watermark*; Engine.dropTombstones). A peer that lacks a dot up to there gets a *full* anti-entropy round, which tells
  * it which of its values still exist (round.ts).
  */
 import { Clock, dotsOf } from '../../crdts/clock.ts';
 import type { Dot } from '../../crdts/dot.ts';
 import type { Path } from '../../crdts/path.ts';
-import { type Entry, entryOf, type Row } from '../../crdts/record.ts';
+import { type Entry, namesOf, ofKind, type Row } from '../../crdts/record.ts';
+import { isWide } from '../../crdts/records.ts';
 import type { Core, Now } from './core.ts';
 import type { Link } from './link.ts';
 import { decodeClock, encodeClock } from './wire-clock.ts';
@@ -29,6 +30,9 @@ const TOMBSTONES_A_SWEEP = 500;
 /** Tombstones handled per `ask-stable` or `stable` message. Versions with larger sweeps ask about this many. */
 const TOMBSTONES_A_QUESTION = 1_000;
 
+/** Reasons that `waitsOf` reports besides the members. A reset tombstone has some for each chain that it names. */
+const WAITS_MAX = 100;
+
 /** A reason to keep a tombstone. */
 export type Wait =
   /** This member's clock is not known to contain it. `isMet` is false if the member has not connected in this run. */
@@ -37,9 +41,14 @@ export type Wait =
   | { readonly for: 'residue' }
   | MarkWait;
 
-interface HeldTombstone {
+/** A record with its tombstones by name. */
+interface HeldRecord {
   readonly path: Path;
   readonly row: Row;
+  readonly tombstones: ReadonlyMap<string, Entry>;
+}
+
+interface HeldTombstone extends HeldRecord {
   readonly entry: Entry;
 }
 
@@ -64,13 +73,19 @@ export class Tombstones {
   readonly #members = new Map<string, PeerClock>();
   #blockedBy: readonly string[] = [];
   #after: Dot | undefined;
+  /** The record that was read last. Loops take the dots of one record together, and so read it once. */
+  #last: (HeldRecord & { readonly revision: object }) | null = null;
+  /** The wide records whose tombstones the current pass has examined. Later pages skip them. */
+  readonly #swept = new Set<Path>();
+  /** The wide records that still held a tombstone when a peer asked since the last sweep. */
+  readonly #asked = new Set<Path>();
   /** Counts for the current pass over all tombstones, and for the last complete pass. */
   #tally: TombstoneTally = NO_TOMBSTONES;
   #tallied: TombstoneTally = NO_TOMBSTONES;
 
   constructor(core: Core) {
     this.#core = core;
-    this.marks = new ResetTombstones(core, (mark) => this.#dropVouched(mark));
+    this.marks = new ResetTombstones(core, (marks) => this.#dropVouched(marks));
   }
 
   closed(link: Link): void {
@@ -84,6 +99,9 @@ export class Tombstones {
    */
   sweep(now: Now): boolean {
     const { engine, role } = this.#core;
+    this.#last = null;
+    this.#asked.clear();
+    if (this.#after === undefined) this.#swept.clear();
     this.marks.listen();
     const page = engine.tombstones(TOMBSTONES_A_SWEEP, this.#after);
     this.#after = page.length < TOMBSTONES_A_SWEEP ? undefined : page.at(-1);
@@ -94,13 +112,23 @@ export class Tombstones {
     }
     const others = this.others();
     this.#noteWhoBlocks(page, others);
-    const marks: Dot[] = [];
-    let droppedCount = 0;
+    const stable: Dot[] = [];
     let blockedCount = 0;
     for (const tombstone of page) {
       if (!isKnownTo(others, tombstone)) blockedCount++;
-      else if (this.#dropIfFree(tombstone)) droppedCount++;
-      else if (this.#isMark(tombstone)) marks.push(tombstone);
+      else stable.push(tombstone);
+    }
+    const marks: Dot[] = [];
+    let droppedCount = 0;
+    for (const [path, dots] of engine.byPath(stable)) {
+      if (this.#swept.has(path)) continue;
+      const { row } = this.#read(path);
+      if (isWide(row)) this.#swept.add(path);
+      const [first] = dotsOf(dots);
+      this.#dropIfFree(first as Dot, 'heard', (other) => isKnownTo(others, other));
+      for (const tombstone of dotsOf(dots))
+        if (engine.pathOf(tombstone.actor, tombstone.n) === null) droppedCount++;
+        else if (this.#isMark(tombstone)) marks.push(tombstone);
     }
     this.#count(page.length - droppedCount, blockedCount);
     this.marks.askAbout(marks);
@@ -144,46 +172,85 @@ export class Tombstones {
       for (const other of others)
         if (!isKnownTo([other], tombstone))
           waits.push({ for: 'member', node: other.node, isMet: other.clock !== undefined });
-    waits.push(...this.#waits(found, role === 'leaf' ? 'vouched' : 'looked at'));
+    const end = waits.length + WAITS_MAX;
+    for (const wait of this.#waits(found, role === 'leaf' ? 'vouched' : 'looked at'))
+      if (waits.push(wait) === end) break;
     return waits;
   }
 
   #find({ actor, n }: Dot): HeldTombstone | null {
-    const { engine } = this.#core;
-    const path = engine.pathOf(actor, n);
+    const path = this.#core.engine.pathOf(actor, n);
     if (path === null) return null;
+    const { row, tombstones } = this.#read(path);
+    const entry = tombstones.get(actor + n);
+    return entry === undefined ? null : { path, row, tombstones, entry };
+  }
+
+  #read(path: Path): HeldRecord {
+    const { engine } = this.#core;
+    if (this.#last?.path === path && this.#last.revision === engine.revision) return this.#last;
     const row = engine.read(path);
-    const entry = entryOf(row, { actor, n });
-    return entry?.kind === 'ghost' ? { path, row, entry } : null;
+    const entries = row.tombstones?.() ?? ofKind(row.entries, 'ghost');
+    const tombstones = new Map(entries.map((entry) => [entry.actor + entry.n, entry]));
+    this.#last = { path, row, tombstones, revision: engine.revision };
+    return this.#last;
   }
 
-  /** Drops a stable tombstone, unless its record has causal context or it is a reset tombstone that must still wait. */
-  #dropIfFree(tombstone: Dot, grounds: Grounds = 'heard'): boolean {
+  /**
+   * Drops a stable tombstone, unless its record has causal context or it is a reset tombstone that must still wait. Does
+   * the same, in the same write, for the record's other tombstones that `isStable` selects.
+   */
+  #dropIfFree(tombstone: Dot, grounds: Grounds = 'heard', isStable = (_: Dot): boolean => false): void {
     const found = this.#find(tombstone);
-    if (found === null) return false;
-    const [wait] = this.#waits(found, grounds);
-    if (wait !== undefined) return this.#keep(wait.for === 'residue' ? 'ghost: kept for residue' : 'ghost: mark kept');
-    if (this.#core.space?.keeps(tombstone)) return false;
-    this.#core.engine.dropTombstone(tombstone.actor, tombstone.n, found.path, found.row);
-    this.marks.dropped(found.entry, grounds);
-    this.#core.count('ghost: dropped');
-    return true;
+    if (found === null) return;
+    const free: Entry[] = [];
+    for (const entry of found.tombstones.values()) {
+      if (entry !== found.entry && !isStable(entry)) continue;
+      const [wait] = this.#waits({ ...found, entry }, grounds);
+      if (wait?.for === 'residue') return this.#core.count('ghost: kept for residue');
+      if (wait !== undefined) this.#core.count('ghost: mark kept');
+      else if (this.#core.space?.keeps(entry) !== true) free.push(entry);
+    }
+    if (free.length === 0) return;
+    const names = namesOf(free);
+    this.#core.engine.dropTombstones(found.path, found.row, { has: (actor, n) => names.has(actor + n) });
+    for (const entry of free) {
+      this.marks.dropped(entry, grounds);
+      this.#core.count('ghost: dropped');
+    }
   }
 
-  #keep(why: string): false {
-    this.#core.count(why);
-    return false;
+  /** Like `#dropIfFree` for each of these stable tombstones, with one write per record. */
+  #dropAll(tombstones: readonly Dot[], grounds: Grounds): void {
+    for (const dots of this.#core.engine.byPath(tombstones).values()) {
+      const first = [...dotsOf(dots)].find((dot) => this.#find(dot) !== null);
+      if (first !== undefined) this.#dropIfFree(first, grounds, ({ actor, n }) => dots.has(actor, n));
+    }
   }
 
-  /** A member has dropped this reset tombstone, and the local clock contains that member's clock at the time. */
-  #dropVouched(mark: Dot): void {
-    if (this.#core.role === 'leaf' || isKnownTo(this.others(), mark)) this.#dropIfFree(mark, 'vouched');
+  /** A member has dropped these reset tombstones, and the local clock contains that member's clock at the time. */
+  #dropVouched(marks: readonly Dot[]): void {
+    const others = this.#core.role === 'leaf' ? [] : this.others();
+    this.#dropAll(
+      marks.filter((mark) => isKnownTo(others, mark)),
+      'vouched',
+    );
   }
 
   /** Yields the reasons to keep a tombstone that every member has. It may be dropped if there are none. */
-  *#waits({ path, row, entry }: HeldTombstone, grounds: Grounds): Generator<Wait> {
+  *#waits({ path, row: whole, entry }: HeldTombstone, grounds: Grounds): Generator<Wait> {
+    // Whether there is causal context does not depend on the record's dots, and subtracting them is slow.
+    const row = { entries: [], causalContext: whole.causalContext };
     if (this.#core.engine.causalContextOf(row, path) !== null) yield { for: 'residue' };
-    if (isMark(entry)) yield* this.marks.waits(row, entry, grounds);
+    if (isMark(entry)) yield* this.marks.waits(whole, entry, grounds);
+  }
+
+  /** Returns the first dots of a question or its answer, with those of one record next to each other. */
+  #byRecord(dots: Uint8Array): Dot[] {
+    const found: (Dot & { readonly path: Path })[] = [];
+    for (const { actor, n } of dotsOf(decodeClock(dots)))
+      if (found.push({ actor, n, path: this.#core.engine.pathOf(actor, n) ?? '' }) === TOMBSTONES_A_QUESTION) break;
+    return found.sort((a, b) => (a.path === b.path ? 0 : a.path < b.path ? -1 : 1));
   }
 
   // ---------------------------------------------------------------- asking a member
@@ -210,9 +277,7 @@ export class Tombstones {
     const stable = new Clock();
     const others = this.others();
     if (link.rights !== null && others.some(({ clock }) => !clock?.behind.isEmpty)) this.#core.space?.demand();
-    let count = 0;
-    for (const dot of dotsOf(decodeClock(dots))) {
-      if (++count > TOMBSTONES_A_QUESTION) break;
+    for (const dot of this.#byRecord(dots)) {
       if (this.#core.engine.clock.has(dot.actor, dot.n) && isKnownTo(others, dot) && !this.#isKept(dot))
         stable.add(dot.actor, dot.n);
     }
@@ -220,8 +285,15 @@ export class Tombstones {
       link.say({ type: 'stable', shard: this.#core.engine.shard, dots: encodeClock(stable) }, this.#core.batch());
   }
 
-  /** Whether the dot is a reset tombstone, or a tombstone whose record still has causal context. */
+  /**
+   * Whether the dot is a reset tombstone, or a tombstone whose record still has causal context. Any dot of a wide record
+   * counts as kept until it is dropped here, so that a peer cannot have the record read for each question.
+   */
   #isKept(dot: Dot): boolean {
+    const path = this.#core.engine.pathOf(dot.actor, dot.n);
+    if (path === null) return false;
+    if (!this.#asked.has(path) && isWide(this.#read(path).row)) this.#asked.add(path);
+    if (this.#asked.has(path)) return true;
     const found = this.#find(dot);
     return found !== null && (isMark(found.entry) || this.#waits(found, 'looked at').next().done !== true);
   }
@@ -235,13 +307,9 @@ export class Tombstones {
    * Handles a member's list of stable tombstones and dropped reset tombstones. ⚑ leaf-stable: a leaf drops no others.
    */
   onStable(link: Link, dots: Uint8Array): void {
-    const marks: Dot[] = [];
-    let count = 0;
-    for (const dot of dotsOf(decodeClock(dots))) {
-      if (++count > TOMBSTONES_A_QUESTION) break;
-      if (this.#isMark(dot)) marks.push(dot);
-      else if (this.#core.role === 'leaf') this.#dropIfFree(dot);
-    }
+    const [marks, others]: [Dot[], Dot[]] = [[], []];
+    for (const dot of this.#byRecord(dots)) (this.#isMark(dot) ? marks : others).push(dot);
+    if (this.#core.role === 'leaf') this.#dropAll(others, 'heard');
     if (marks.length > 0) this.marks.droppedElsewhere(link, marks);
   }
 

@@ -17,8 +17,13 @@ import { CLOCK_BYTES_MAX } from './wire-clock.ts';
 export interface Trust {
   /** Size limit for the causal context of one record. */
   readonly causalContextBytesMax: number;
-  /** Returns false to refuse this record without refusing the others in its message. */
-  mayKeep(record: SentRecord): boolean;
+  /** Returns false to refuse a whole message for now, because of the work that it would cause. */
+  mayAfford(records: readonly SentRecord[]): boolean;
+  /**
+   * Returns false to refuse this record without refusing the others in its message. `heldCount` is the number of dots at
+   * its path that wait for the verdict of write rules, or null if the peer's writes are not judged.
+   */
+  mayKeep(record: SentRecord, heldCount: number | null): boolean;
   /** Called before any of these records is applied. */
   checkRecords(records: readonly SentRecord[]): void;
   /** Applies records, using the trusted part of the peer's clock as their coverage. */
@@ -66,6 +71,10 @@ export class MemberTrust implements Trust {
 
   watermarksOf(watermarks: Clock): Clock {
     return watermarks;
+  }
+
+  mayAfford(): boolean {
+    return true;
   }
 
   mayKeep(): boolean {

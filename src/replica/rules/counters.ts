@@ -124,7 +124,7 @@ export class CounterCorrections {
   }
 
   #copy(path: Path, loss: Loss, refused: Dot | null): void {
-    this.#notes.announce({ path, refused, ...loss });
+    this.#notes.announce([{ path, refused, ...loss }]);
     const { plus, minus } = lengthOf(loss.stretch);
     this.#write({
       path,

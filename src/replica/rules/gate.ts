@@ -13,7 +13,7 @@
  * ⚑ refusal-once: a leaf sends a write to all of its members, and would add up their copies of a counter. So they take
  * turns to refuse a reset.
  */
-import { Clock, type DotSet } from '../../../crdts/clock.ts';
+import { Clock, clockOf, type DotSet } from '../../../crdts/clock.ts';
 import type { Dot } from '../../../crdts/dot.ts';
 import { type Path, SYSTEM } from '../../../crdts/path.ts';
 import { type Entry, join, ofKind, type SentRecord } from '../../../crdts/record.ts';
@@ -22,7 +22,7 @@ import type { Grant } from '../../cluster/grants.ts';
 import type { Core, Now } from '../../sync/core.ts';
 import type { Link } from '../../sync/link.ts';
 import type { Gate, Intake } from '../../sync/receiver.ts';
-import { isNote, isSameDot } from './notes.ts';
+import { isNote } from './notes.ts';
 import { type Change, isCounter, type Refusal } from './rule.ts';
 import { CORRECTION_TIME, except, type Meeting } from './values.ts';
 
@@ -51,7 +51,7 @@ export interface Judge {
   judge(changes: readonly Change[], token: Grant | null): Refusal | null;
   revert(changes: readonly Change[], refusal: Refusal, link: Link): void;
   follow(meeting: Meeting): void;
-  noted(note: Path): void;
+  noted(notes: readonly Path[]): void;
   originalOf(entry: Entry): Dot | undefined;
 }
 
@@ -92,6 +92,8 @@ export class LinkGate implements Gate {
   readonly #judge: Judge;
   #messages: Message[] = [];
   #held: Arrival[] = [];
+  /** The number of dots in the held records, by path. */
+  readonly #heldCounts = new Map<Path, number>();
   #heldMs = 0;
   /** The dots of the held records. */
   #dots: Clock | null = null;
@@ -121,6 +123,16 @@ export class LinkGate implements Gate {
     const { ahead, behind } = this.#link.peer;
     if (this.#link.rights !== null && !ahead.isEmpty && (this.#isJudged || this.#judge.hasNotes))
       this.#start = { ahead: ahead.clone(), behind: behind.clone() };
+  }
+
+  heldCountAt(path: Path): number | null {
+    return this.#isJudged ? (this.#heldCounts.get(path) ?? 0) : null;
+  }
+
+  #countHeld({ path, entries }: SentRecord, sign: 1 | -1): void {
+    const count = (this.#heldCounts.get(path) ?? 0) + sign * entries.filter(({ kind }) => kind !== 'omitted').length;
+    if (count === 0) this.#heldCounts.delete(path);
+    else this.#heldCounts.set(path, count);
   }
 
   records(records: readonly SentRecord[], number: number, bytes: number, apply: Apply): void {
@@ -153,6 +165,7 @@ export class LinkGate implements Gate {
       }
       this.#held.push({ record, message, ahead, covered, event });
       message.heldCount++;
+      this.#countHeld(record, 1);
     }
     this.#messages.push(message);
     this.#heldMs = this.#parts.now().monoMs;
@@ -248,7 +261,8 @@ export class LinkGate implements Gate {
     return (batch) => batch.some(({ event }) => event !== undefined && isAtGap(event));
   }
 
-  #done({ message }: Arrival, isPostponed: boolean): void {
+  #done({ message, record }: Arrival, isPostponed: boolean): void {
+    this.#countHeld(record, -1);
     message.heldCount--;
     if (!isPostponed) return;
     message.isRefused = true;
@@ -329,11 +343,8 @@ export class LinkGate implements Gate {
   /** A leaf forwards another member's correction without its note, so that member had better deliver it. */
   #mayBeCorrection({ before, added }: Pick<Change, 'before' | 'added'>): boolean {
     const { identity } = this.#core;
-    return added.some(
-      ({ actor, time }) =>
-        identity.nodeOf(actor) !== this.#link.info?.node &&
-        (time === CORRECTION_TIME || before.some((held) => held.time >= time)),
-    );
+    const latest = before.reduce((most, { time }) => Math.max(most, time), CORRECTION_TIME);
+    return added.some(({ actor, time }) => identity.nodeOf(actor) !== this.#link.info?.node && time <= latest);
   }
 
   #mustWait(changes: readonly Change[]): boolean {
@@ -408,7 +419,7 @@ export class LinkGate implements Gate {
       .map((record) => this.#meetingOf(record, either(peer, record.causalContext ?? NOTHING)));
     apply(others);
     for (const meeting of meetings) if (meeting !== null) this.#judge.follow(meeting);
-    for (const { path } of notes) this.#judge.noted(path);
+    this.#judge.noted(notes.map(({ path }) => path));
   }
 
   /** Call before the join. Returns null if the record brings nothing that could affect a correction. */
@@ -418,13 +429,15 @@ export class LinkGate implements Gate {
     if (added.length === 0 || isPartial) return null;
     const row = engine.read(path);
     const coverage = engine.coverage(row, path);
-    const covered = ofKind(added, 'live')
-      .flatMap((entry) => this.#judge.originalOf(entry) ?? [])
-      .filter(({ actor, n }) => coverage.has(actor, n));
+    const covered = clockOf(
+      ofKind(added, 'live')
+        .flatMap((entry) => this.#judge.originalOf(entry) ?? [])
+        .filter(({ actor, n }) => coverage.has(actor, n)),
+    );
     return {
       path,
       held: row.entries,
-      wasCovered: (dot) => covered.some((each) => isSameDot(each, dot)),
+      wasCovered: ({ actor, n }) => covered.has(actor, n),
       sent: entries,
       added,
       theirCoverage,

@@ -80,10 +80,11 @@ export class Notes {
     return this.#read(COPIES + nameOf(actor, n)) as Copy | undefined;
   }
 
-  /** Describes the next event of this member. */
-  announce(copy: Copy): void {
+  /** Describes the next events of this member, which follow their notes. */
+  announce(copies: readonly Copy[]): void {
     const actor = this.#engine.actor as Actor;
-    this.#put(COPIES + nameOf(actor, this.#engine.clock.max(actor) + 2), copy);
+    const first = this.#engine.clock.max(actor) + copies.length + 1;
+    for (const [i, copy] of copies.entries()) this.#put(COPIES + nameOf(actor, first + i), copy);
   }
 
   forget({ actor, n }: Dot): void {

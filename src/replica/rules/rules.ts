@@ -6,7 +6,7 @@
  *
  * A member without rules has this component too. It enforces quotas, and completes the corrections of other members.
  */
-import { Clock } from '../../../crdts/clock.ts';
+import { Clock, clockOf } from '../../../crdts/clock.ts';
 import type { Actor, Dot } from '../../../crdts/dot.ts';
 import type { Edit } from '../../../crdts/engine.ts';
 import { HearsayError } from '../../../crdts/error.ts';
@@ -24,10 +24,13 @@ import { isNote, Notes, type Write } from './notes.ts';
 import { Notices } from './notices.ts';
 import { bytesOf, Usage } from './quota.ts';
 import { type Change, isCounter, type ProposedWrite, type Refusal, type Rule, writesOf } from './rule.ts';
-import { except, type Meeting, ValueCorrections } from './values.ts';
+import { type AddAll, except, type Meeting, ValueCorrections } from './values.ts';
 
 /** Longer reasons are cut. */
 const REASON_CHARACTERS_MAX = 500;
+
+/** Restoring a value takes a note and an event, which cost as much as storing this many dots again. */
+const COPY_DOTS = 64;
 
 /** The writer does not get the error, which may contain secrets. */
 const FAILED = 'A write rule failed. The log of the member has the error.';
@@ -36,7 +39,7 @@ export interface RulesParts {
   readonly core: Core;
   readonly now: () => Now;
   readonly links: Pick<Links, 'parking'>;
-  readonly writing: { readonly apply: Write; ensureActor(): void };
+  readonly writing: { readonly apply: Write; readonly addAll: AddAll; ensureActor(): void };
 }
 
 export class Rules {
@@ -63,7 +66,7 @@ export class Rules {
     this.#parts = parts;
     this.#rules = rules;
     this.#notes = new Notes(core.engine, write, wallMs);
-    this.#values = new ValueCorrections(core.engine, this.#notes, write);
+    this.#values = new ValueCorrections(core.engine, this.#notes, write, (...values) => writing.addAll(...values));
     this.#counters = new CounterCorrections(core.engine, this.#notes, write);
     this.#notices = new Notices(core.engine, write, wallMs);
     this.#usage = new Usage(core.engine);
@@ -184,6 +187,7 @@ export class Rules {
     this.#core.count('rules: refused');
     for (const { path, before, after, added } of changes) {
       const removed = except(ofKind(before, 'live'), after);
+      if (!isCounter(path)) link.rewrites?.charge(path, COPY_DOTS * removed.length);
       const ghost = ofKind(added, 'ghost').at(-1);
       const refused = ghost === undefined ? null : { actor: ghost.actor, n: ghost.n };
       if (isCounter(path)) {
@@ -206,19 +210,13 @@ export class Rules {
     else if (added.some(({ kind }) => kind === 'ghost')) this.#counters.settle(path);
   }
 
-  /** Call after a note has arrived. The record that it describes may have arrived earlier. */
-  noted(note: Path): void {
-    const path = this.#notes.subjectOf(note);
-    if (path !== undefined) (isCounter(path) ? this.#counters : this.#values).settle(path);
+  /** Call after notes have arrived. The records that they describe may have arrived earlier. */
+  noted(notes: readonly Path[]): void {
+    for (const path of new Set(notes.map((note) => this.#notes.subjectOf(note))))
+      if (path !== undefined) (isCounter(path) ? this.#counters : this.#values).settle(path);
   }
 
   originalOf(entry: Entry): Dot | undefined {
     return this.#notes.copyAt(entry)?.original;
   }
-}
-
-function clockOf(entries: readonly Entry[]): Clock {
-  const clock = new Clock();
-  for (const { actor, n } of entries) clock.add(actor, n);
-  return clock;
 }

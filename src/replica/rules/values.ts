@@ -8,11 +8,12 @@
  * ⚑ refusal-follows: a write or delete that replaced the original has not seen the copy. A member that finds the two
  * together removes the copy.
  */
-import type { DotSet } from '../../../crdts/clock.ts';
+import { clockOf, type DotSet } from '../../../crdts/clock.ts';
 import type { Dot } from '../../../crdts/dot.ts';
 import type { Engine } from '../../../crdts/engine.ts';
 import type { Path } from '../../../crdts/path.ts';
-import { type Entry, NO_BYTES, ofKind } from '../../../crdts/record.ts';
+import { type Entry, namesOf, NO_BYTES, ofKind } from '../../../crdts/record.ts';
+import type { TimedValue } from '../../../crdts/records.ts';
 import { type Copy, isSameDot, type Notes, type Write } from './notes.ts';
 
 /** The timestamp of a tombstone that is a correction. It tells such a tombstone from a delete. */
@@ -32,42 +33,56 @@ export interface Meeting {
   readonly mayHaveSeen: (event: Entry, original: Dot) => boolean;
 }
 
+/** Writes each value as an event of this member, with the value's timestamp. The events replace `replaced`. */
+export type AddAll = (path: Path, replaced: DotSet, values: readonly TimedValue[]) => void;
+
+type IsOutdated = (entry: Entry, copy: Copy) => boolean;
+
+/** Each copy is compared with this many of a record's latest events. If only an earlier one replaced it, it stays. */
+const COMPARED_EVENTS_MAX = 32;
+
 export const byDot = (a: Dot, b: Dot): number => (a.actor === b.actor ? a.n - b.n : a.actor < b.actor ? -1 : 1);
 
 export class ValueCorrections {
   readonly #engine: Engine;
   readonly #notes: Notes;
   readonly #write: Write;
+  readonly #addAll: AddAll;
 
-  constructor(engine: Engine, notes: Notes, write: Write) {
+  constructor(engine: Engine, notes: Notes, write: Write, addAll: AddAll) {
     this.#engine = engine;
     this.#notes = notes;
     this.#write = write;
+    this.#addAll = addAll;
   }
 
   /** Writes the events that take the place of a refused write, which would have removed `removed`. */
   revert(path: Path, removed: readonly Entry[], refused: Dot | null): void {
     // A round finds a record only by a dot that it holds.
     if (removed.length === 0) this.#remove(path, []);
-    for (const entry of removed) {
-      const { actor, n, body, expires, time } = entry;
+    const copies = removed.map((entry): Copy => {
+      const { actor, n } = entry;
       const earlier = this.#notes.copyAt(entry);
       if (earlier !== undefined) this.#notes.forget(entry);
       const generation = (earlier?.generation ?? 0) + 1;
-      this.#notes.announce({ path, original: earlier?.original ?? { actor, n }, generation, refused, stretch: null });
-      this.#write({ path, decide: (seen) => ({ keep: except(seen, [entry]), kind: 'live', body, expires }) }, time);
-    }
+      return { path, original: earlier?.original ?? { actor, n }, generation, refused, stretch: null };
+    });
+    this.#notes.announce(copies);
+    // A write for each of many values would store the record as many times.
+    if (removed.length > 1) return this.#addAll(path, clockOf(removed), removed);
+    for (const { body, expires, time } of removed)
+      this.#write({ path, decide: (seen) => ({ keep: except(seen, removed), kind: 'live', body, expires }) }, time);
   }
 
   /** Call after a record was joined. Removes the copies whose original somebody else has replaced. */
   follow(meeting: Meeting): void {
     const { path } = meeting;
     const { entries } = this.#engine.read(path);
-    const outdated = this.#copiesIn(entries).filter(([entry, copy]) =>
-      meeting.added.some((each) => isSameDot(each, entry))
-        ? this.#wasReplacedHere(meeting, entries, entry, copy)
-        : this.#wasReplacedThere(meeting, entry, copy),
-    );
+    const copies = this.#copiesIn(entries);
+    if (copies.length === 0) return;
+    const added = namesOf(meeting.added);
+    const [here, there] = [this.#replacedHere(meeting, entries), this.#replacedThere(meeting)];
+    const outdated = copies.filter(([entry, copy]) => (added.has(nameOf(entry)) ? here : there)(entry, copy));
     if (outdated.length > 0)
       this.#remove(
         path,
@@ -76,32 +91,41 @@ export class ValueCorrections {
     this.settle(path);
   }
 
-  /** The copy is new here, and this member had already lost the original to another event. */
-  #wasReplacedHere({ held, wasCovered }: Meeting, entries: readonly Entry[], entry: Entry, copy: Copy): boolean {
-    if (!wasCovered(copy.original) || held.some((each) => this.#standsFor(each, copy))) return false;
-    return entries.some((each) => isLater(each, entry, copy) && held.some((other) => isSameDot(each, other)));
+  /** Returns the test for a copy that is new here: this member had already lost the original to another event. */
+  #replacedHere({ held, wasCovered }: Meeting, entries: readonly Entry[]): IsOutdated {
+    const originals = this.#originalsOf(held);
+    const names = namesOf(held);
+    const latest = latestOf(entries.filter((each) => names.has(nameOf(each))));
+    return (entry, copy) => {
+      if (!wasCovered(copy.original) || originals.has(nameOf(copy.original))) return false;
+      return latest.some((each) => isLater(each, entry, copy));
+    };
   }
 
-  /** The sender brings a later event, and has lost the original to it. */
-  #wasReplacedThere({ sent, added, theirCoverage, mayHaveSeen }: Meeting, entry: Entry, copy: Copy): boolean {
-    const { original } = copy;
-    const later = added.filter((each) => isLater(each, entry, copy));
-    if (later.length === 0 || !theirCoverage.has(original.actor, original.n)) return false;
-    if (sent.some((each) => isSameDot(each, original))) return false;
-    // The sender may have lost the original to a copy or to the refused write, which says nothing about the event.
-    const isUnclear = sent.some(
-      (each) =>
-        this.#standsFor(each, copy) ||
-        (each.kind !== 'ghost' && !added.includes(each) && this.#engine.pathOf(each.actor, each.n) === null),
+  /** Returns the test for a copy that was held here: the sender brings a later event, and has lost the original to it. */
+  #replacedThere({ sent, added, theirCoverage, mayHaveSeen }: Meeting): IsOutdated {
+    const [names, originals] = [namesOf(sent), this.#originalsOf(sent)];
+    const latest = latestOf(added);
+    const hasRefused = except(sent, added).some(
+      ({ kind, actor, n }) => kind !== 'ghost' && this.#engine.pathOf(actor, n) === null,
     );
-    // A delete then counts only if it names the value (writing.ts). In doubt, the value stays.
-    const hadSeen = (event: Entry, dot: Dot): boolean =>
-      event.kind === 'ghost' ? event.expires === entry.time : mayHaveSeen(event, dot);
-    return !isUnclear || later.some((each) => hadSeen(each, original));
+    return (entry, copy) => {
+      const { original } = copy;
+      const later = latest.filter((each) => isLater(each, entry, copy));
+      if (later.length === 0 || !theirCoverage.has(original.actor, original.n)) return false;
+      if (names.has(nameOf(original))) return false;
+      // The sender may have lost the original to a copy or to the refused write, which says nothing about the event.
+      const isUnclear = hasRefused || originals.has(nameOf(original));
+      // A delete then counts only if it names the value (writing.ts). In doubt, the value stays.
+      const hadSeen = (event: Entry, dot: Dot): boolean =>
+        event.kind === 'ghost' ? event.expires === entry.time : mayHaveSeen(event, dot);
+      return !isUnclear || later.some((each) => hadSeen(each, original));
+    };
   }
 
-  #standsFor(entry: Entry, { original }: Copy): boolean {
-    return isSameDot(entry, original) || isSameDot(original, this.#notes.copyAt(entry)?.original ?? null);
+  /** Returns the names of the dots that these entries are, or are copies of. */
+  #originalsOf(entries: readonly Entry[]): Set<string> {
+    return new Set(entries.flatMap((entry) => [entry, this.#notes.copyAt(entry)?.original ?? entry].map(nameOf)));
   }
 
   /**
@@ -111,9 +135,8 @@ export class ValueCorrections {
   settle(path: Path): void {
     const copies = this.#copiesIn(this.#engine.read(path).entries);
     copies.sort(([a, ofA], [b, ofB]) => ofB.generation - ofA.generation || byDot(a, b));
-    const spare = copies.filter(
-      ([, { original }], at) => copies.findIndex(([, other]) => isSameDot(original, other.original)) < at,
-    );
+    const kept = new Map(copies.toReversed().map(([entry, { original }]) => [nameOf(original), entry]));
+    const spare = copies.filter(([entry, { original }]) => kept.get(nameOf(original)) !== entry);
     if (spare.length > 0)
       this.#remove(
         path,
@@ -135,6 +158,11 @@ export class ValueCorrections {
     );
   }
 }
+
+const nameOf = ({ actor, n }: Dot): string => actor + n;
+
+const latestOf = (entries: readonly Entry[]): Entry[] =>
+  entries.toSorted((a, b) => b.time - a.time).slice(0, COMPARED_EVENTS_MAX);
 
 /** An event that has seen a value has a greater timestamp. No correction has. */
 const isLater = (event: Entry, entry: Entry, { refused }: Copy): boolean =>

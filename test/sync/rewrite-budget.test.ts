@@ -1,0 +1,141 @@
+/** Limits on the work that a leaf causes with small messages, and that they lose no write of an honest leaf. */
+import { describe, expect, it } from 'vitest';
+import { Clock, clockOf } from '../../crdts/clock.ts';
+import { keyPrefix, type Path, typed } from '../../crdts/path.ts';
+import type { Entry, SentRecord } from '../../crdts/record.ts';
+import { encodeValue } from '../../crdts/types/register.ts';
+import { roleInNodeWith } from '../../src/replica/roles.ts';
+import { chain, Flood, live, record, times } from '../support/flood.ts';
+import { World } from '../support/wire.ts';
+
+const TOO_OFTEN = 'refused: large record changed too often';
+const registerAt = (key: string): Path => typed(keyPrefix(key), 'register');
+const REGISTER = registerAt('k');
+const COUNTER = typed(keyPrefix('k'), 'counter');
+
+const values = (count: number): Entry[] => times(count, (i) => live(0, i + 1));
+
+/** Only one member does the work, which halves the time of a test. */
+function alone(...options: ConstructorParameters<typeof Flood>): Flood {
+  const flood = new Flood(...options);
+  flood.world.cut(flood.link);
+  return flood;
+}
+
+/** Sends 60 messages of one record each, and returns how many were accepted. */
+function trickle(flood: Flood, recordOf: (n: number) => SentRecord): number {
+  for (let n = 1; n <= 60; n++) flood.send([recordOf(n)]);
+  return 60 - flood.a.count(TOO_OFTEN);
+}
+
+describe('[LIMITS] a leaf that changes a large record with small messages', () => {
+  it('is refused once it has used its budget, but only for that record, and only for a while', () => {
+    const flood = alone();
+    const { engine } = flood.a.replica;
+    flood.send([record(REGISTER, values(10_000))]);
+    expect(trickle(flood, (n) => record(REGISTER, [live(1, n)]))).toBe(21);
+    expect(engine.read(REGISTER).entries).toHaveLength(10_021);
+    flood.send([record(registerAt('other'), [live(2, 1)])]);
+    expect(flood.a.data.register('other').get()).toBe(1);
+    flood.run(1_000);
+    flood.send([record(REGISTER, [live(1, 22)])]);
+    expect(engine.read(REGISTER).entries).toHaveLength(10_022);
+    expect(flood.a.closed).toEqual([]);
+  });
+
+  it('is charged for the bytes of the values that stay', () => {
+    const flood = alone();
+    const large = encodeValue('x'.repeat(1_000_000));
+    for (let n = 1; n <= 4; n++) flood.send([record(REGISTER, [live(0, n, large)])]);
+    expect(trickle(flood, (n) => record(REGISTER, [live(1, n)]))).toBe(14);
+  });
+
+  it('is charged for the chains of its own actor in a counter, and not for those of others', () => {
+    const flood = alone();
+    const add = (actor: number, n: number): SentRecord => ({
+      ...record(COUNTER, [live(actor, n, chain(n))]),
+      isPartial: true,
+    });
+    flood.send([
+      record(
+        COUNTER,
+        times(5_000, (i) => live(0, i + 1, chain(i + 1))),
+      ),
+    ]);
+    expect(trickle(flood, (n) => add(1, n))).toBe(60);
+    expect(trickle(flood, (n) => add(0, 5_000 + n))).toBeLessThan(25);
+  });
+
+  it('is charged for the values that wait for a verdict, which also count towards the size of the record', () => {
+    const flood = alone({ makeRole: roleInNodeWith([() => true]) });
+    // An event that never arrives keeps the others waiting.
+    flood.send([record(REGISTER, values(15_000))], clockOf([live(3, 1)]));
+    flood.send([
+      record(
+        REGISTER,
+        times(6_000, (i) => live(2, i + 1)),
+      ),
+    ]);
+    expect(flood.a.count('refused: record')).toBe(1);
+    expect(trickle(flood, (n) => record(REGISTER, [live(1, n)]))).toBe(14);
+  });
+
+  it('is charged for the values that the member restores after a refused write', () => {
+    const flood = alone({ makeRole: roleInNodeWith([({ newValue }) => newValue !== 'bad']) });
+    const { engine } = flood.a.replica;
+    flood.send([record(REGISTER, values(1_700))]);
+    for (let n = 1; n <= 4; n++)
+      flood.send([record(REGISTER, [live(1, n, encodeValue('bad'))])], clockOf(engine.read(REGISTER).entries));
+    expect([flood.a.count('rules: refused'), flood.a.count(TOO_OFTEN)]).toEqual([2, 2]);
+    expect(flood.a.data.register('k').conflicts()).toHaveLength(1_700);
+  });
+});
+
+describe('[LIMITS] an honest leaf', () => {
+  it('overwrites a large value as often as it likes', () => {
+    const world = new World();
+    const [member, leaf] = [world.node('member'), world.node('leaf', { role: 'leaf' })];
+    world.connect(leaf, member);
+    world.run(1_000);
+    for (let i = 0; i < 120; i++) {
+      leaf.data.register('k').set(i % 2 === 0 ? new Uint8Array(1_000_000).fill(9) : i);
+      world.settle();
+      world.sent.length = 0;
+    }
+    expect(member.data.register('k').get()).toBe(119);
+    expect(member.count(TOO_OFTEN)).toBe(0);
+  });
+
+  it('loses no write when it is refused', () => {
+    const world = new World();
+    const [member, away] = [world.node('member'), world.node('away')];
+    const link = world.connect(member, away);
+    for (const { data } of [member, away]) data.register('up').set(true);
+    world.run(1_000);
+    world.cut(link);
+    // The member keeps these tombstones for the one that is away. The leaf replaces them with its first write.
+    const tombstones = values(10_000).map((entry): Entry => ({ ...entry, kind: 'ghost', body: new Uint8Array(0) }));
+    member.replica.engine.receive([record(REGISTER, tombstones)], new Clock(), new Clock());
+    const leaf = world.node('leaf', { role: 'leaf' });
+    world.connect(leaf, member);
+    world.run(1_000);
+    for (let i = 1; i <= 30; i++) {
+      leaf.data.register('k').set(i);
+      leaf.data.counter('writes').add(1);
+      world.settle();
+    }
+    expect(member.count(TOO_OFTEN)).toBeGreaterThan(0);
+    world.run(2_000);
+    expect([member.data.register('k').conflicts(), member.data.counter('writes').get()]).toEqual([[30], 30]);
+  });
+});
+
+it('[LIMITS] a leaf cannot leave more than 50,000 gaps among the events of one actor', () => {
+  const flood = alone();
+  const scattered = (from: number): Entry[] => times(17_000, (i) => live(0, 2 * (from + i) + 1));
+  for (const from of [0, 17_000]) flood.send([record(registerAt(`${from}`), scattered(from))]);
+  expect(flood.a.closed).toEqual([]);
+  flood.send([record(REGISTER, scattered(34_000))]);
+  expect(flood.a.closed).toEqual(['ClockTooLarge']);
+  expect(flood.a.data.register('k').get()).toBeUndefined();
+});
