@@ -63,7 +63,7 @@ const SIGNS: Readonly<Record<Dot['outcome'], string>> = {
 };
 
 function* lines(record: Explained, names: ReadonlyMap<string, string>, isFurther: boolean): Generator<string> {
-  const { type, isPresent, value, rule, dots, residue, replaced, expiresMs } = record;
+  const { type, isPresent, value, rule, dots, dotCount, residue, replaced, expiresMs } = record;
   if (isFurther) yield '';
   yield `${paint(placeText(record), 'bold')}  ${typeText(record)}  ${readsText(type, isPresent, value)}`;
   yield dim(`  ${rule}`);
@@ -80,7 +80,9 @@ function* lines(record: Explained, names: ReadonlyMap<string, string>, isFurther
     yield `      ${oneLine(dot.why)}`;
     for (const { name, node, actor, added, subtracted } of dot.seen ?? [])
       yield dim(`      from ${writerText({ name, node, actor })}: ${added} added, ${subtracted} subtracted`);
+    if (dot.seenCount !== undefined) yield dim(`      and from ${dot.seenCount - (dot.seen?.length ?? 0)} more`);
   }
+  if (dotCount !== undefined) yield dim(`  and ${dotCount - dots.length} more events`);
   if (expiresMs !== undefined) yield dim(`  expires ${timeText(expiresMs)}`);
   if (residue > 0)
     yield dim(
@@ -134,6 +136,8 @@ export async function versions(key: string, { json, ...options }: ExplainOptions
   for await (const record of recordsOf(source, key, { ...options, all: options.limit === undefined })) {
     const live = record.dots.filter(({ kind }) => kind === 'value');
     count += live.length;
+    if (record.dotCount !== undefined && live.length === record.dots.length)
+      note(`Only the first ${live.length} of the ${record.dotCount} events of ${placeText(record)} are listed.`);
     if (json) {
       const { fields, type, element } = record;
       for (const { dot, node, name, timeMs, outcome, value, valueBytes } of live)

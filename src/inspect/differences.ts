@@ -9,10 +9,10 @@
  */
 import { Clock, dotCountOf } from '../../crdts/clock.ts';
 import type { Dot } from '../../crdts/dot.ts';
-import type { HeldDot } from '../../crdts/engine.ts';
 import { type Path, parsePath, SYSTEM } from '../../crdts/path.ts';
 import type { Entry } from '../../crdts/record.ts';
 import type { Differences, DifferingDot, DifferingRecord, PageOptions } from './reports.ts';
+import { type ReadRecord, readRecords } from './dot-page.ts';
 import { toldOf } from './explain.ts';
 import { dotOfToken, dotToken, LIMIT_DEFAULT, pathToken, placeOf, ValueBudget, VALUES_BYTES } from './place.ts';
 import { namedDot, type Subject } from './subject.ts';
@@ -39,9 +39,10 @@ export function recordsWith(subject: Subject, ahead: Clock, options: PageOptions
   const { engine } = subject;
   const { remaining, end } = rangesBehind(ahead, after === undefined ? null : dotOfToken(after));
   const held = engine.walk(remaining, limit);
-  const next = remaining.isEmpty ? end : (held.at(-1) ?? null);
+  const { records, count } = readRecords(held, budget, (dot) => engine.rowOf(dot));
+  const next = remaining.isEmpty && count === held.length ? end : (held[count - 1] ?? null);
   return {
-    items: Array.from(byPath(held), ([path, dots]) => differingRecord(subject, path, dots, budget)),
+    items: records.map((record) => differingRecord(subject, record, budget)),
     next: next === null ? null : dotToken(next),
     events: dotCountOf(ahead),
     mayMissDeletes: [...ahead.actors()].some(
@@ -67,24 +68,12 @@ function rangesBehind(ahead: Clock, after: Dot | null): { remaining: Clock; end:
   return { remaining, end: null };
 }
 
-function byPath(held: readonly HeldDot[]): Map<Path, HeldDot[]> {
-  const paths = new Map<Path, HeldDot[]>();
-  for (const dot of held) {
-    const dots = paths.get(dot.path);
-    if (dots === undefined) paths.set(dot.path, [dot]);
-    else dots.push(dot);
-  }
-  return paths;
-}
-
-function differingRecord(subject: Subject, path: Path, dots: readonly HeldDot[], budget: ValueBudget): DifferingRecord {
-  const { entries } = subject.engine.rowOf(dots[0] as HeldDot);
-  const lacking = entries.filter((entry) => dots.some(({ actor, n }) => actor === entry.actor && n === entry.n));
+function differingRecord(subject: Subject, { path, row, entries }: ReadRecord, budget: ValueBudget): DifferingRecord {
   return {
     path: pathToken(path),
     ...placeOf(path),
-    isDeleted: !entries.some(({ kind }) => kind === 'live'),
-    dots: lacking.map((entry) => differingDot(subject, path, entry, budget)),
+    isDeleted: !row.entries.some(({ kind }) => kind === 'live'),
+    dots: entries.map((entry) => differingDot(subject, path, entry, budget)),
   };
 }
 

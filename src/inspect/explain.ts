@@ -7,7 +7,7 @@
  *                           · "blue"  cellar    concurrent with the winner, and its timestamp is 3.2 s earlier
  *
  * Results are paged, because a set of a million elements has a million records. Each page is limited in records and in
- * bytes.
+ * bytes. Of a record with very many dots, only the first are listed.
  */
 import { dotCountOf } from '../../crdts/clock.ts';
 import { type Actor, type Dot, formatActor, formatDot } from '../../crdts/dot.ts';
@@ -18,15 +18,28 @@ import { decodeValue } from '../../crdts/types/register.ts';
 import { isOff } from '../../crdts/types/toggle.ts';
 import { wallMsOf } from '../../crdts/timestamp.ts';
 import type { Value } from '../../crdts/value.ts';
-import type { ExplainOptions, ExplainedDot, ExplainedRecord, Explanation, SeenChain } from './reports.ts';
+import { isMark } from '../sync/reset-tombstones.ts';
+import type { ExplainOptions, ExplainedDot, ExplainedRecord, Explanation } from './reports.ts';
 import { type Judged, judge, marksOf, RULES } from './outcome.ts';
-import { LIMIT_DEFAULT, pathOfToken, pathToken, placeOf, prefixOf, ValueBudget, VALUES_BYTES } from './place.ts';
+import {
+  DOT_BYTES,
+  DOTS_MAX,
+  LIMIT_DEFAULT,
+  pathOfToken,
+  pathToken,
+  placeOf,
+  prefixOf,
+  ValueBudget,
+  VALUES_BYTES,
+} from './place.ts';
 import { plainNumber, valueOf } from './reading.ts';
 import { soundRows } from './sound.ts';
 import { duration, isAhead, nameOf, namedDot, type Subject, writerOf } from './subject.ts';
 
 /** The maximum number of replaced values per record. */
 const REPLACED_MAX = 100;
+/** Each dot lists every member, by an id of this size. */
+const MEMBER_BYTES = 35;
 
 /** Throws `InvalidCursor`, `PathTooLong`, `InvalidValue`, `RecordDamaged`. */
 export function explain(
@@ -43,7 +56,7 @@ export function explain(
   let last: Path | null = null;
   let next: string | null = null;
   for (const [path, row] of rowsToTell(subject, start < whole ? whole : start, endOfPrefix(whole))) {
-    if (last !== null && (items.length === limit || budget.isSpent)) {
+    if (last !== null && (items.length === limit || budget.isPageFull)) {
       next = pathToken(last);
       break;
     }
@@ -77,15 +90,19 @@ export function explainRecord(subject: Subject, path: Path, row: Row, budget: Va
   const value = valueOf(type, entries, nowMs);
   const expires = expiryOf(entries);
   const causalContext = engine.causalContextOf(row, path);
+  budget.read(row);
+  const all = judge(type, entries, nowMs, (actor) => writerOf(subject, actor));
+  const listed = budget.first(all, DOT_BYTES + MEMBER_BYTES * subject.members.length);
+  // The reset tombstones of a record share one limit on the chains that they list.
+  const chainsMax = Math.ceil(DOTS_MAX / listed.filter(({ entry }) => isMark(entry)).length);
   return {
     ...placeOf(path),
     isPresent: value !== undefined,
     ...(value !== undefined && { value }),
     rule: RULES[type],
     ...(expires !== 0 && { expiresMs: expires }),
-    dots: judge(type, entries, nowMs, (actor) => writerOf(subject, actor)).map((judged) =>
-      explainDot(subject, type, judged, budget),
-    ),
+    dots: listed.map((judged) => explainDot(subject, type, judged, budget, chainsMax)),
+    ...(listed.length < all.length && { dotCount: all.length }),
     residue: causalContext === null ? 0 : dotCountOf(causalContext.minus(engine.clock)),
     replaced: journal.of(path, REPLACED_MAX).map(({ entry, replacedBy, atMs }) => {
       const { dot, node, name, timeMs } = namedDot(subject, entry);
@@ -109,17 +126,17 @@ function explainDot(
   type: ParsedPath['type'],
   { entry, outcome, why, sum }: Judged,
   budget: ValueBudget,
+  chainsMax: number,
 ): ExplainedDot {
   const { kind, body } = entry;
   const expires = expiryOf([entry]);
-  const isMark = kind === 'ghost' && body.length > 0;
   return {
     ...namedDot(subject, entry),
-    kind: kind === 'live' ? 'value' : isMark ? 'mark' : 'ghost',
+    kind: kind === 'live' ? 'value' : isMark(entry) ? 'mark' : 'ghost',
     ...(kind === 'live' &&
       budget.value(body.length, () => (sum === undefined ? payloadOf(type, entry) : plainNumber(sum)))),
     ...(kind === 'live' && type === 'counter' && totalsOf(entry)),
-    ...(isMark && { seen: seenBy(subject, entry) }),
+    ...(isMark(entry) && seenBy(subject, entry, budget, chainsMax)),
     ...(expires !== 0 && { expiresMs: expires }),
     outcome,
     why: isAhead(entry.time, subject.nowMs) ? `${why}; ${aheadText(subject, entry)}` : why,
@@ -157,14 +174,22 @@ function aheadText(subject: Subject, { actor, time }: Entry): string {
 
 const nameOfActor = ({ identity }: Subject, actor: Actor): string | null => nameOf(identity, identity.nodeOf(actor));
 
-const seenBy = (subject: Subject, entry: Entry): SeenChain[] =>
-  marksOf(entry).map(({ actor, plus, minus }) => ({
+function seenBy(
+  subject: Subject,
+  entry: Entry,
+  budget: ValueBudget,
+  chainsMax: number,
+): Pick<ExplainedDot, 'seen' | 'seenCount'> {
+  const chains = marksOf(entry);
+  const seen = budget.first(chains.slice(0, chainsMax)).map(({ actor, plus, minus }) => ({
     actor: formatActor(actor),
     node: subject.identity.nodeOf(actor),
     name: nameOfActor(subject, actor),
     added: plus,
     subtracted: minus,
   }));
+  return { seen, ...(seen.length < chains.length && { seenCount: chains.length }) };
+}
 
 /** Reports which members have a dot. */
 export function holdersOfDot(

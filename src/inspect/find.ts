@@ -53,7 +53,7 @@ function* findInRecords(subject: Subject, options: FindOptions): Generator<void,
   let scanned = 0;
   let bytes = 0;
   for (const [path, row] of rowsOrGaps(subject.engine, from < start ? start : from, end)) {
-    if (last !== null && (items.length === limit || budget.isSpent || scanned === SCANNED_MAX))
+    if (last !== null && (items.length === limit || budget.isPageFull || scanned === SCANNED_MAX))
       return { items, scanned, next: pathToken(last) };
     last = path;
     scanned++;
@@ -97,13 +97,14 @@ function foundIn(
   const { type } = parsePath(path);
   const versions = concurrentVersions(type, row.entries, subject.nowMs);
   if (versions.length < 2) return null;
+  const listed = budget.first(versions);
   const values: Value[] = [];
-  for (const entry of versions) {
+  for (const entry of listed) {
     if (budget.isSpent) break;
     budget.spend(entry.body.length + 1);
     values.push(payloadOf(type, entry));
   }
-  const dots = versions.map((entry) => ({
+  const dots = listed.map((entry) => ({
     ...namedDot(subject, entry),
     ...(entry.expires !== 0 && { expiresMs: entry.expires }),
   }));

@@ -51,10 +51,9 @@ export function judge(
   nowMs: number,
   nameOf: (actor: Actor) => string,
 ): Judged[] {
-  const tombstones = ofKind(entries, 'ghost').map((entry) => judgeTombstone(entry, entries, nameOf));
-  const live = isExpired(entries, nowMs)
-    ? ofKind(entries, 'live').map((entry) => judgeExpired(entry, entries, nowMs))
-    : judgeLive(type, entries, nowMs);
+  const isSurvived = entries.some(({ kind }) => kind === 'live');
+  const tombstones = ofKind(entries, 'ghost').map((entry) => judgeTombstone(entry, isSurvived, nameOf));
+  const live = isExpired(entries, nowMs) ? judgeExpired(entries, nowMs) : judgeLive(type, entries, nowMs);
   return [...live, ...tombstones];
 }
 
@@ -64,14 +63,13 @@ function judgeLive(type: ParsedPath['type'], entries: readonly Entry[], nowMs: n
   return judgeToggle(type, entries, nowMs);
 }
 
-function judgeExpired(entry: Entry, entries: readonly Entry[], nowMs: number): Judged {
-  const ago = duration(nowMs - expiryOf(entries));
-  return { entry, outcome: 'expired', why: `expired ${ago} ago, so reads do not return it` };
+function judgeExpired(entries: readonly Entry[], nowMs: number): Judged[] {
+  const why = `expired ${duration(nowMs - expiryOf(entries))} ago, so reads do not return it`;
+  return ofKind(entries, 'live').map((entry) => ({ entry, outcome: 'expired', why }));
 }
 
-function judgeTombstone(entry: Entry, entries: readonly Entry[], nameOf: (actor: Actor) => string): Judged {
+function judgeTombstone(entry: Entry, isSurvived: boolean, nameOf: (actor: Actor) => string): Judged {
   const writer = nameOf(entry.actor);
-  const isSurvived = entries.some(({ kind }) => kind === 'live');
   const why =
     entry.body.length > 0
       ? `a reset: it cancels the additions that ${writer} had seen; concurrent ones still count`

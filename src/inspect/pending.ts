@@ -2,46 +2,55 @@
  * Lists the tombstones that this replica still holds, including those left by counter resets, and explains why each
  * cannot be dropped yet. The reasons come from the garbage collection rule itself (src/sync/tombstones.ts).
  */
-import type { Dot } from '../../crdts/dot.ts';
 import type { Wait } from '../sync/tombstones.ts';
 import type { MayWrite } from '../sync/reset-tombstones.ts';
 import { unreachable } from '../protocol/unreachable.ts';
 import type { PageOptions, PendingDelete, PendingDeletes, WaitsFor } from './reports.ts';
-import { dotOfToken, dotToken, LIMIT_DEFAULT, placeOf } from './place.ts';
+import { type ReadRecord, readRecords } from './dot-page.ts';
+import { dotOfToken, dotToken, LIMIT_DEFAULT, placeOf, ValueBudget, VALUES_BYTES } from './place.ts';
 import { duration, nameOf, namedDot, shortId, type Subject, writerOf } from './subject.ts';
 
 /** Counting is capped because each tombstone costs an index read. */
 const COUNT_MAX = 1_000;
+/** A page is shorter if its tombstones could list more members than this. */
+const MEMBER_WAITS_MAX = 50_000;
 
 /** Throws `InvalidCursor`, `RecordDamaged`. */
 export function pending(subject: Subject, { after, limit = LIMIT_DEFAULT }: PageOptions = {}): PendingDeletes {
   const { engine } = subject;
-  const tombstones = engine.tombstones(limit, after === undefined ? undefined : dotOfToken(after));
+  // Each tombstone may wait for every member.
+  const most = Math.min(limit, Math.ceil(MEMBER_WAITS_MAX / (subject.members.length + 1)));
+  const tombstones = engine.tombstones(most, after === undefined ? undefined : dotOfToken(after));
   const count = engine.tombstones(COUNT_MAX + 1).length;
-  const last = tombstones.at(-1);
+  const held = tombstones.flatMap((dot) => {
+    const path = engine.pathOf(dot.actor, dot.n);
+    return path === null ? [] : [{ ...dot, path }];
+  });
+  const budget = new ValueBudget(VALUES_BYTES);
+  const page = readRecords(held, budget, ({ path }) => engine.read(path));
+  const items = new Map(
+    page.records.flatMap((record) => explainRecord(subject, record)).map((item) => [item.dot, item]),
+  );
+  const isCut = page.count < held.length;
+  const last = isCut ? held[page.count - 1] : tombstones.at(-1);
   return {
-    items: tombstones.map((tombstone) => explainTombstone(subject, tombstone)).filter((item) => item !== null),
-    next: last !== undefined && tombstones.length === limit ? dotToken(last) : null,
+    items: held.flatMap((dot) => items.get(dotToken(dot)) ?? []),
+    next: last !== undefined && (isCut || tombstones.length === most) ? dotToken(last) : null,
     count: Math.min(count, COUNT_MAX),
     isMore: count > COUNT_MAX,
   };
 }
 
-/** Returns null if the tombstone has been dropped in the meantime. */
-function explainTombstone(subject: Subject, tombstone: Dot): PendingDelete | null {
+function explainRecord(subject: Subject, { path, row, entries }: ReadRecord): PendingDelete[] {
   const { engine, told } = subject;
-  const path = engine.pathOf(tombstone.actor, tombstone.n);
-  if (path === null) return null;
-  const row = engine.read(path);
-  const entry = row.entries.find(({ actor, n }) => actor === tombstone.actor && n === tombstone.n);
-  if (entry === undefined) return null;
-  return {
+  const hasResidue = engine.causalContextOf(row, path) !== null;
+  return entries.map((entry) => ({
     ...placeOf(path),
     ...namedDot(subject, entry),
     kind: entry.body.length > 0 ? 'reset' : 'delete',
-    waitsFor: told === null ? null : told.waitsOf(tombstone).map((wait) => explainWait(subject, wait)),
-    hasResidue: engine.causalContextOf(row, path) !== null,
-  };
+    waitsFor: told === null ? null : told.waitsOf(entry).map((wait) => explainWait(subject, wait)),
+    hasResidue,
+  }));
 }
 
 function explainWait(subject: Subject, wait: Wait): WaitsFor {

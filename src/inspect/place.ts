@@ -8,6 +8,8 @@ import { readStored } from '../../crdts/corruption.ts';
 import { type Actor, type Dot, formatDot, parseActor } from '../../crdts/dot.ts';
 import { HearsayError } from '../../crdts/error.ts';
 import { type Path, parsePath, SYSTEM } from '../../crdts/path.ts';
+import type { Row } from '../../crdts/record.ts';
+import { widthOf } from '../../crdts/records.ts';
 import type { Value } from '../../crdts/value.ts';
 import { OPERATIONS } from '../cluster/grants.ts';
 import { NOTICES } from '../cluster/notices.ts';
@@ -68,9 +70,13 @@ export function actorOfToken(token: string): Actor {
 export const invalidCursor = (): HearsayError =>
   new HearsayError('InvalidCursor', 'Invalid cursor. Pass the `next` value of a page from the same query.');
 
-/** Limits the bytes of user values in one response. Each value can be up to 1 MiB. */
+/**
+ * Limits one response: the bytes of user values, each of which can be up to 1 MiB, and the dots that are read and
+ * described, of which one record can have a million.
+ */
 export class ValueBudget {
   #left: number;
+  #detailsLeft = DETAILS_BYTES;
 
   /** The value that exceeds `bytes` is the last one included. */
   constructor(bytes: number) {
@@ -79,6 +85,23 @@ export class ValueBudget {
 
   get isSpent(): boolean {
     return this.#left <= 0;
+  }
+
+  /** True if the page must end before the next record. */
+  get isPageFull(): boolean {
+    return this.isSpent || this.#detailsLeft <= 0;
+  }
+
+  /** Counts the work of reading a record. */
+  read(row: Row): void {
+    this.#detailsLeft -= READ_DOT_BYTES * widthOf(row);
+  }
+
+  /** Returns the first of one record's `items` that a response may describe: at least one, and `DOTS_MAX` at most. */
+  first<Item>(items: readonly Item[], bytesEach = DOT_BYTES): Item[] {
+    const first = items.slice(0, Math.max(1, Math.min(DOTS_MAX, DETAILS_BYTES / bytesEach)));
+    this.#detailsLeft -= first.length * bytesEach;
+    return first;
   }
 
   /** Returns the value, or only its size if the budget is spent. */
@@ -95,6 +118,15 @@ export class ValueBudget {
 
 /** The record that takes a response past this many bytes of values is its last. */
 export const VALUES_BYTES = 2 ** 20;
+
+/** The same for everything else that a response says about dots. */
+const DETAILS_BYTES = 4 * 2 ** 20;
+/** The approximate size of one dot's description, without lists of members. */
+export const DOT_BYTES = 300;
+/** Reading a dot counts as this many bytes, so a page reads about 250,000. */
+const READ_DOT_BYTES = 16;
+/** Dots described per record. */
+export const DOTS_MAX = 1_000;
 
 export const LIMIT_DEFAULT = 100;
 export const LIMIT_MAX = 1_000;

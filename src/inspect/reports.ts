@@ -81,8 +81,10 @@ export interface ExplainedRecord extends RecordPlace {
   readonly rule: string;
   /** The wall-clock time at which the record expires or expired. */
   readonly expiresMs?: number;
-  /** The record's dots, starting with those that determine its value. */
+  /** The record's dots, starting with those that determine its value. At most 1,000, and fewer above 100 members. */
   readonly dots: readonly ExplainedDot[];
+  /** The number of the record's dots. Set only if `dots` does not list them all. */
+  readonly dotCount?: number;
   /**
    * The number of dots in the record's causal context that are not yet in the clock. They join it when an anti-entropy
    * round completes, so this is nearly always 0.
@@ -106,6 +108,8 @@ export interface ExplainedDot extends NamedDot {
   readonly subtracted?: number;
   /** For a reset tombstone (`mark`): the chains that the reset had seen. */
   readonly seen?: readonly SeenChain[];
+  /** The number of those chains. Set only if `seen` does not list them all. */
+  readonly seenCount?: number;
   readonly expiresMs?: number;
   readonly outcome: Outcome;
   /** A human-readable explanation of `outcome`. */
@@ -145,7 +149,7 @@ export interface PendingDelete extends RecordPlace, NamedDot {
   readonly kind: 'delete' | 'reset';
   /**
    * What the tombstone is waiting for. If empty, the next sweep drops it. Null for a read-only store, which cannot
-   * know.
+   * know. It lists the members that lack the tombstone, and up to 100 other conditions.
    */
   readonly waitsFor: readonly WaitsFor[] | null;
   readonly hasResidue: boolean;
@@ -299,7 +303,7 @@ export interface FoundRecord extends RecordPlace {
   readonly values?: readonly Value[];
   /** For `conflicts`: the total number of concurrent values. */
   readonly versions?: number;
-  /** For `conflicts`: the dot of each concurrent value, in the order of `values`. */
+  /** For `conflicts`: the dots of the first 1,000 concurrent values, in the order of `values`. */
   readonly dots?: readonly (NamedDot & { readonly expiresMs?: number })[];
   readonly expiresMs?: number;
   /** Set if the record is corrupt, so that it is unknown whether it matches. */

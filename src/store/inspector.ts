@@ -331,7 +331,7 @@ export class Inspector {
       const answer = await this.#host.batchClosed(() => read(part, budget));
       items.push(...answer.items);
       left -= part.limit;
-      if (answer.next === null || left === 0 || budget.isSpent) return { ...answer, items };
+      if (answer.next === null || left === 0 || budget.isPageFull) return { ...answer, items };
       from = answer.next;
       await nextTurn();
     }

@@ -23,6 +23,10 @@ type ScalarProps = ViewProps & { readonly record: Stored };
 export const versionsOf = (record: Stored): string[] =>
   record?.dots.filter(({ outcome }) => outcome === 'wins' || outcome === 'loses').map(({ dot }) => dot) ?? [];
 
+/** False if the node has listed only the first versions. */
+const hasAllVersions = (record: Stored): boolean =>
+  record?.dotCount === undefined || record.dots.at(-1)?.outcome === 'remembered';
+
 function useReader({ key, fields, type }: Place): (signal?: AbortSignal) => Promise<Stored> {
   const { space } = useSession();
   return async (signal) => (await space.explain(key, { fields, type: type as TypeName, signal })).items[0] ?? null;
@@ -45,12 +49,12 @@ function Register({ place, record, isWritable }: ScalarProps): VNode {
   const file = place.fields.length === 0 && isFile(value) && (value as { name: string; size: number });
   return html`${
     count > 1 &&
-    html`<p class="notice warn"><strong>${count} concurrent versions.</strong> This one wins.${' '}
+    html`<p class="notice warn"><strong>${hasAllVersions(record) ? '' : 'At least '}${count} concurrent versions.</strong> This one wins.${' '}
       <a href=${hrefOf('why', paramsOf(place))}>Compare them</a></p>`
   }
     ${value === undefined ? html`<${Empty} title="No value">It was deleted, has expired or was never written.<//>` : html`<${ValueText} value=${value} />`}
     <div class="row">
-      ${isWritable && !file && html`<button onClick=${() => setBase(record)}>Edit</button>`}
+      ${isWritable && !file && hasAllVersions(record) && html`<button onClick=${() => setBase(record)}>Edit</button>`}
       <span class="muted">${
         file
           ? `The description of the file ${escaped(String(file.name))} (${formatBytes(file.size)}). It cannot be edited.`

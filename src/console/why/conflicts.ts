@@ -63,7 +63,7 @@ export function Conflicts({ prefix }: { readonly prefix: string }): VNode {
       else setResolved((old) => [...old, record]);
     };
     const key = idOf(record) + versions.map(({ dot }) => dot).join();
-    return html`<${Versions} key=${key} record=${record} versions=${versions} href=${hrefToWhy(record)} onResolved=${onResolved} />`;
+    return html`<${Versions} key=${key} record=${record} versions=${versions} total=${record.versions} href=${hrefToWhy(record)} onResolved=${onResolved} />`;
   };
   return html`<section class="card stack" aria-label="Conflicts">
     <header>

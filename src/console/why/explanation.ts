@@ -49,7 +49,7 @@ export function Explanation({ place, members }: { readonly place: Place; readonl
   const row = (record: ExplainedRecord): VNode => {
     const to = { key, fields: record.fields ?? [], type: record.type as Place['type'] };
     const href = hrefOf('data', paramsOf(isInternal(record) ? { key, fields: [] } : to));
-    return html`<${Versions} key=${idOf(record)} record=${record} versions=${record.dots} href=${href} footer=${footer} onResolved=${onResolved}>
+    return html`<${Versions} key=${idOf(record)} record=${record} versions=${record.dots} total=${record.dotCount} href=${href} footer=${footer} onResolved=${onResolved}>
       <p class="muted">Rule: ${record.rule}.</p>
       ${
         record.replaced.length > 0 &&

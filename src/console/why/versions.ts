@@ -17,6 +17,8 @@ export type Version = NamedDot & Partial<ExplainedDot>;
 interface VersionsProps {
   readonly record: RecordPlace;
   readonly versions: readonly Version[];
+  /** The number of versions, if `versions` has only the first. */
+  readonly total: number | undefined;
   readonly href: string;
   /** Adds a line to each version. */
   readonly footer?: (version: Version) => ComponentChildren;
@@ -33,7 +35,15 @@ export const RecordTitle = ({ record }: { readonly record: RecordPlace }): VNode
 export const idOf = ({ key, fields, type, element }: RecordPlace): string =>
   JSON.stringify([key, fields, type, element === undefined || previewOf(element, 10_000)]);
 
-export function Versions({ record, versions, href, footer, onResolved, children }: VersionsProps): VNode {
+export function Versions({
+  record,
+  versions,
+  total = versions.length,
+  href,
+  footer,
+  onResolved,
+  children,
+}: VersionsProps): VNode {
   const { space, canWrite } = useSession();
   const { error, on } = useAction();
   const { key, fields, type, element } = record;
@@ -41,7 +51,9 @@ export function Versions({ record, versions, href, footer, onResolved, children 
   const seen = rivals.map(({ dot }) => dot);
   const isConflict = rivals.some(({ outcome }) => outcome === 'loses') && !isInternal(record);
   const hasFile = rivals.some(({ value }) => isFile(value));
-  const canKeep = isConflict && !hasFile && key !== null && canWrite(key);
+  // Keeping a version needs the dots of all its rivals. Tombstones come last.
+  const hasAllRivals = total === versions.length || rivals.length < versions.length;
+  const canKeep = isConflict && hasAllRivals && !hasFile && key !== null && canWrite(key);
   // The versions can change just before a click. Those that the user first saw as a conflict need no question.
   const first = useRef<readonly string[] | undefined>(undefined);
   first.current = isConflict ? (first.current ?? seen) : undefined;
@@ -85,6 +97,7 @@ export function Versions({ record, versions, href, footer, onResolved, children 
         </li>`,
       )}
     </ul>
+    ${total > versions.length && html`<p class="muted">These are the first ${versions.length} of ${total} versions. ${isConflict && 'The next write replaces them all.'}</p>`}
     ${isConflict && hasFile && html`<p class="muted">Only the winning file keeps its contents. Store the file again to replace it.</p>`}
   </article>`;
 }

@@ -71,6 +71,7 @@ const EXPLANATION = object(
             'seen?': list(
               object({ actor: ACTOR, node: orNull(ID), name: orNull(TEXT), added: COUNT, subtracted: COUNT }),
             ),
+            'seenCount?': { ...COUNT, description: 'The number of chains, if `seen` lists only the first.' },
             'expiresMs?': TIME,
             outcome: oneOf('wins', 'loses', 'counts', 'expired', 'remembered'),
             why: SENTENCE,
@@ -79,6 +80,7 @@ const EXPLANATION = object(
             unknown: MEMBERS,
           }),
         ),
+        'dotCount?': { ...COUNT, description: 'The number of dots, if `dots` lists only the first.' },
         residue: COUNT,
         replaced: list(
           object({
