@@ -113,8 +113,8 @@ describe.each([
 
     const film = contentsOf(1_500_000);
     await filesOf(node).put('app/film', new Blob([film]));
+    await eventually(async () => expect(await page.evaluate(() => store.has('app/film'))).toBe(true));
     const fetched = await page.evaluate(async () => {
-      await store.synced();
       const bytes = await (await hearsay.filesOf(store).get('app/film'))!.arrayBuffer();
       const digest = new Uint8Array(await crypto.subtle.digest('SHA-256', bytes));
       return Array.from(digest, (byte) => byte.toString(16).padStart(2, '0')).join('');
