@@ -18,6 +18,8 @@ export interface Mutant {
   readonly rule: string;
   /** What does not hold any more. */
   readonly without: string;
+  /** The code of the simulator's failure. A mutant that fails in another way, for example by crashing, is not caught. */
+  readonly failure: string;
   readonly patches: readonly Patch[];
   /** Where chance finds it soonest, should the kept schedules miss it; absent: anywhere. */
   readonly profile?: ProfileName;
@@ -37,6 +39,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     rule: 'ghost-join',
     without: 'a ghost of mine is kept, whatever the peer covers',
+    failure: 'CounterNotExact',
     patches: [
       patch('crdts/record.ts', "(dot) => dot.kind === 'ghost' || isTheirs(dot) ||", '(dot) => isTheirs(dot) ||'),
     ],
@@ -44,11 +47,13 @@ export const MUTANTS: readonly Mutant[] = [
   {
     rule: 'ghost-join',
     without: 'a ghost is added when my clock lacks it, though my coverage has it',
+    failure: 'CameBack',
     patches: [patch('crdts/record.ts', "!(dot.kind === 'ghost' ? myClock : myCoverage).has", '!myCoverage.has')],
   },
   {
     rule: 'exact-push',
     without: 'the clock gains exactly the dots received',
+    failure: 'EqualClocks',
     patches: [
       patch(
         'crdts/engine.ts',
@@ -60,11 +65,13 @@ export const MUTANTS: readonly Mutant[] = [
   {
     rule: 'residue',
     without: 'what else is covered stays as residue',
+    failure: 'CauseNotShown',
     patches: [patch('crdts/engine.ts', 'if (more === null || more.isEmpty) return own', 'return own')],
   },
   {
     rule: 'residue',
     without: 'what a record covered before is kept when more comes',
+    failure: 'CauseNotShown',
     patches: [
       patch('crdts/engine.ts', 'own.contains(more) ? causalContext : this.#sum(more, this.#lacking(own))', 'more'),
     ],
@@ -72,6 +79,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     rule: 'residue',
     without: 'a record is sent with its own',
+    failure: 'CameBack',
     patches: [
       patch(
         'src/sync/outbox.ts',
@@ -84,6 +92,7 @@ export const MUTANTS: readonly Mutant[] = [
     // No honest sender omits what the peer lacks. So one that counts on what is under way makes the difference.
     rule: 'omitted',
     without: 'an omitted dot is never added, nor learned',
+    failure: 'EqualClocks',
     patches: [
       patch('crdts/record.ts', "dot.kind !== 'omitted' && ", ''),
       patch(
@@ -101,6 +110,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     rule: 'changed-ahead',
     without: 'a record that lost a dot ahead of the walk is put on the list',
+    failure: 'EqualClocks',
     patches: [
       patch(
         'src/sync/round.ts',
@@ -112,6 +122,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     rule: 'changed-ahead',
     without: 'a full list makes it begin again',
+    failure: 'CauseNotShown',
     patches: [
       patch('src/sync/sender.ts', 'const CHANGED_PATHS = 1_000;', 'const CHANGED_PATHS = 1;'),
       patch('src/sync/round.ts', "if (this.#isListFull) return 'overrun';", ''),
@@ -120,6 +131,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     rule: 'changed-ahead',
     without: 'in the order of paths, what was not read yet is ahead',
+    failure: 'CameBack',
     patches: [
       patch('src/sync/path-order.ts', 'return path >= this.#at;', 'return path > this.#at && path === this.#at;'),
     ],
@@ -128,6 +140,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     rule: 'skip-known',
     without: 'a path is skipped only if the peer has all that its record held at the beginning',
+    failure: 'CameBack',
     patches: [
       patch(
         'src/sync/round.ts',
@@ -139,6 +152,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     rule: 'changed-ahead',
     without: 'an empty record is sent with its coverage',
+    failure: 'CameBack',
     patches: [
       patch(
         'src/sync/round.ts',
@@ -150,6 +164,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     rule: 'complete-last',
     without: 'the clock advances only at complete',
+    failure: 'EqualClocks',
     patches: [
       patch(
         'src/sync/receiver.ts',
@@ -161,16 +176,19 @@ export const MUTANTS: readonly Mutant[] = [
   {
     rule: 'complete-last',
     without: 'a complete is ignored when a record of the round was refused',
+    failure: 'Wronged',
     patches: [patch('src/sync/receiver.ts', 'if (isRefused) round.isSpoilt = true;', '')],
   },
   {
     rule: 'complete-last',
     without: 'a round does not count on a message that was refused before it',
+    failure: 'CameBack',
     patches: [patch('src/sync/receiver.ts', 'isSpoilt: message.acked < this.#link.refused,', 'isSpoilt: false,')],
   },
   {
     rule: 'one-instant',
     without: 'records are read when the clock is told',
+    failure: 'Vanished',
     patches: [
       patch(
         'src/sync/sender.ts',
@@ -192,6 +210,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     rule: 'ghost-known',
     without: 'dropped only when every member has them',
+    failure: 'DroppedTooEarly',
     patches: [
       patch(
         'src/sync/tombstones.ts',
@@ -203,6 +222,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     rule: 'ghost-known',
     without: 'never dropped while the record has residue',
+    failure: 'DroppedTooEarly',
     patches: [
       patch(
         'src/sync/tombstones.ts',
@@ -214,6 +234,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     rule: 'mark-heard',
     without: 'wait until every actor they name was heard',
+    failure: 'CounterNotExact',
     patches: [
       patch('src/sync/reset-tombstones.ts', 'for (const { actor } of chains) yield* this.#unheard(actor, heard);', ''),
     ],
@@ -221,11 +242,13 @@ export const MUTANTS: readonly Mutant[] = [
   {
     rule: 'mark-chain',
     without: 'stay while a chain that they name is left',
+    failure: 'CounterNotExact',
     patches: [patch('src/sync/reset-tombstones.ts', "yield { for: 'chain', actor };", 'continue;')],
   },
   {
     rule: 'claim',
     without: 'a clock counts as heard once mine contains it',
+    failure: 'CounterNotExact',
     patches: [
       patch(
         'src/sync/reset-tombstones.ts',
@@ -237,6 +260,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     rule: 'ended-heard',
     without: 'an ended actor was heard once every member was',
+    failure: 'CounterNotExact',
     patches: [
       patch(
         'src/sync/reset-tombstones.ts',
@@ -248,6 +272,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     rule: 'leaf-stable',
     without: 'drop nothing but what a member says is stable',
+    failure: 'CounterNotExact',
     patches: [
       patch(
         'src/sync/tombstones.ts',
@@ -259,6 +284,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     rule: 'leaf-stable',
     without: 'a member vouches for no delete that it keeps itself',
+    failure: 'CauseNotShown',
     patches: [
       patch(
         'src/sync/tombstones.ts',
@@ -270,6 +296,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     rule: 'ended-heard',
     without: 'an ended actor of a leaf is heard only with all that the leaf has',
+    failure: 'CounterNotExact',
     patches: [
       patch(
         'src/sync/reset-tombstones.ts',
@@ -281,6 +308,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     rule: 'leaf-own',
     without: 'complete for their own actors only',
+    failure: 'Wronged',
     patches: [
       patch(
         'src/sync/round.ts',
@@ -297,6 +325,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     rule: 'late-floors',
     without: 'told as they are when complete is sent',
+    failure: 'CameBack',
     patches: [
       patch(
         'src/sync/round.ts',
@@ -310,6 +339,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     rule: 'late-floors',
     without: 'taken from every complete',
+    failure: 'CauseNotShown',
     patches: [
       patch(
         'src/sync/receiver.ts',
@@ -326,6 +356,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     rule: 'slow-round',
     without: 'of what a leaf with few records has seen, all that lies there is told to be alive',
+    failure: 'Vanished',
     patches: [
       patch('src/sync/path-order.ts', 'if (most < 1) return false;', 'if (most >= 0) return true;'),
       patch('src/sync/path-order.ts', 'if (seen.has(actor, n)) held.add(actor, n);', ''),
@@ -335,11 +366,13 @@ export const MUTANTS: readonly Mutant[] = [
   {
     rule: 'slow-round',
     without: 'tells what is alive',
+    failure: 'CameBack',
     patches: [patch('src/sync/round.ts', 'const isSlow = isBelow(', 'const isSlow = engine === null && isBelow(')],
   },
   {
     rule: 'scope',
     without: 'alive removes only inside its scope',
+    failure: 'CauseNotShown',
     patches: [
       patch(
         'src/sync/receiver.ts',
@@ -351,6 +384,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     rule: 'slow-round',
     without: 'alive is read after the target was noted',
+    failure: 'Vanished',
     patches: [
       patch(
         'src/sync/sender.ts',
@@ -372,6 +406,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     rule: 'dead-last',
     without: 'what is dead goes when it completes',
+    failure: 'EqualClocks',
     patches: [
       patch(
         'src/sync/receiver.ts',
@@ -383,16 +418,19 @@ export const MUTANTS: readonly Mutant[] = [
   {
     rule: 'leaf-ahead',
     without: 'of a leaf it completes only when nothing that the leaf has seen can still come',
+    failure: 'CameBack',
     patches: [patch('src/sync/leaf-trust.ts', 'if (this.#isAhead(target, isSlow)) {', 'if (target === null) {')],
   },
   {
     rule: 'accounted',
     without: 'completes only when every dot held was sent or listed',
+    failure: 'CameBack',
     patches: [patch('src/sync/receiver.ts', 'if (!unaccounted.isEmpty) {', 'if (unaccounted === null) {')],
   },
   {
     rule: 'new-actor',
     without: 'a new actor at every start',
+    failure: 'DotReused',
     patches: [
       patch(
         'src/cluster/identity.ts',
@@ -405,11 +443,13 @@ export const MUTANTS: readonly Mutant[] = [
   {
     rule: 'durable-first',
     without: 'nothing is told before it is durable',
+    failure: 'ToldBeforeDurable',
     patches: [patch('src/sync/send-queue.ts', 'if (batch > durable) break;', 'if (batch < 0 || durable < 0) break;')],
   },
   {
     rule: 'durable-first',
     without: 'an acknowledgement waits for the batch of what it acknowledges',
+    failure: 'DroppedTooEarly',
     patches: [
       patch('src/sync/receiver.ts', 'this.#number, refused, this.#core.batch());', 'this.#number, refused, 0);'),
       patch('src/replica/rules/gate.ts', 'isRefused, this.#core.batch());', 'isRefused, 0);'),
@@ -418,6 +458,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     rule: 'next-message',
     without: 'a lost or repeated message is noticed',
+    failure: 'Vanished',
     patches: [
       patch(
         'src/replica/dispatch.ts',
@@ -429,6 +470,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     rule: 'own-chain',
     without: 'a chain is extended only by the actor that began it',
+    failure: 'CounterNotExact',
     patches: [
       patch(
         'crdts/types/counter.ts',
@@ -440,6 +482,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     rule: 'seen-mark',
     without: 'a mark says "seen up to", not "minus"',
+    failure: 'CounterNotExact',
     patches: [
       patch(
         'crdts/types/counter.ts',
@@ -451,6 +494,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     rule: 'never-remove',
     without: 'never heals by removing',
+    failure: 'Vanished',
     patches: [
       patch(
         'src/repair/guard.ts',
@@ -475,12 +519,14 @@ export const MUTANTS: readonly Mutant[] = [
   {
     rule: 'forget-lost',
     without: 'a replica that lost events forgets what it does not hold',
+    failure: 'NotSettled',
     patches: [patch('src/repair/guard.ts', '    this.#lost(isRepair);\n', '')],
     profile: 'rot',
   },
   {
     rule: 'forget-lost',
     without: 'a replica that lost a record still knows what other records replaced',
+    failure: 'CameBack',
     patches: [
       patch('crdts/engine.ts', 'indexed.contains(held) && isWholeLoss(lost) ? this.clock.minus(lost) : held', 'held'),
     ],
@@ -489,12 +535,14 @@ export const MUTANTS: readonly Mutant[] = [
   {
     rule: 'backup-alive',
     without: 'an incremental one tells what is still there',
+    failure: 'BackupFailed',
     patches: [patch('src/backup/pieces.ts', '    yield* alive(engine, since.clock, tally);\n', '')],
     profile: 'backups',
   },
   {
     rule: 'forget-lost',
     without: 'a record that is not where the index says has vanished',
+    failure: 'DamageUnseen',
     patches: [
       patch(
         'src/inspect/verify.ts',
@@ -507,18 +555,21 @@ export const MUTANTS: readonly Mutant[] = [
   {
     rule: 'forget-lost',
     without: 'the scrub finds what a disk has lost, with no alarm',
+    failure: 'NotSettled',
     patches: [patch('src/repair/guard.ts', '    if (isScrubDue) this.#pass ??= this.#newPass(null);\n', '')],
     profile: 'rot',
   },
   {
     rule: 'forget-lost',
     without: 'a record that is not where the index says is told to nobody',
+    failure: 'Vanished',
     patches: [patch('src/sync/round.ts', 'engine.rowOf({ actor, n, path });', 'engine.read(path);')],
     profile: 'rot',
   },
   {
     rule: 'expiry-seen',
     without: 'only what has expired is removed, and only the dots seen',
+    failure: 'UninvitedWrite',
     patches: [
       patch(
         'src/replica/expiry-turns.ts',
@@ -536,6 +587,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     rule: 'expiry-clock',
     without: 'who is connected removes nothing by a clock that others do not agree with',
+    failure: 'UninvitedWrite',
     patches: [
       patch('src/replica/expiry-turns.ts', 'const isAgreed = 2 * agreeing >= all;', 'const isAgreed = all >= 0;'),
     ],
@@ -544,6 +596,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     rule: 'expiry-clock',
     without: 'nor does who is cut off by one that nobody has agreed with',
+    failure: 'UninvitedWrite',
     patches: [
       patch(
         'src/replica/expiry-turns.ts',
@@ -556,6 +609,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     rule: 'not-waited-for',
     without: 'who was removed is not waited for',
+    failure: 'GhostsLeft',
     patches: [
       patch(
         'src/cluster/membership.ts',
@@ -568,6 +622,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     rule: 'not-waited-for',
     without: 'who left is not waited for',
+    failure: 'NotSynced',
     patches: [
       patch(
         'src/cluster/membership.ts',
@@ -580,6 +635,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     rule: 'leave-heard',
     without: 'of two that leave at once, one has to stay',
+    failure: 'WriteLost',
     patches: [
       patch(
         'src/replica/leaving.ts',
@@ -592,6 +648,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     rule: 'not-waited-for',
     without: 'removal is final, whatever the node says of itself later',
+    failure: 'GhostsLeft',
     patches: [
       patch(
         'src/cluster/node-table.ts',
@@ -604,6 +661,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     rule: 'durable-ack',
     without: 'an acknowledgement counts once it is durable',
+    failure: 'FalseAcknowledgement',
     patches: [
       patch(
         'src/quorum/requests.ts',
@@ -616,6 +674,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     rule: 'answer-alive',
     without: 'a read below a floor is answered with what is alive',
+    failure: 'StaleRead',
     patches: [
       patch(
         'src/sync/answers.ts',
@@ -628,18 +687,21 @@ export const MUTANTS: readonly Mutant[] = [
   {
     rule: 'dead-covered',
     without: 'what a read has found dead is covered by what the answerer had seen',
+    failure: 'EqualClocks',
     patches: [patch('src/sync/receiver.ts', 'dead, decodeClock(seen));', 'dead, new Clock());')],
     profile: 'quorums',
   },
   {
     rule: 'down-grounds',
     without: 'down has grounds, not silence alone',
+    failure: 'WronglyDown',
     patches: [patch('src/cluster/detector.ts', 'if (!isConfirmed && !isUnreachable) return null;', '')],
     profile: 'verdicts',
   },
   {
     rule: 'down-grounds',
     without: 'dials decide only if none of the others hears it',
+    failure: 'WronglyDown',
     patches: [
       patch(
         'src/cluster/detector.ts',
@@ -652,6 +714,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     rule: 'down-grounds',
     without: 'a pause of the judge is silence of nobody, and whoever noticed one judges nobody',
+    failure: 'WronglyDown',
     patches: [
       patch('src/cluster/detector.ts', '    this.#pausedMs += lateMs;\n', ''),
       patch('src/cluster/detector.ts', '    this.#pausedSinceTickMs += lateMs;\n', ''),
@@ -662,12 +725,14 @@ export const MUTANTS: readonly Mutant[] = [
   {
     rule: 'down-grounds',
     without: 'heartbeats are heard',
+    failure: 'StillSuspect',
     patches: [patch('src/replica/liveness.ts', '    this.#detector?.heartbeat(link.info.node, now.monoMs);\n', '')],
     profile: 'verdicts',
   },
   {
     rule: 'known-members',
     without: 'how many there are is unknown until one of them has told',
+    failure: 'StaleRead',
     patches: [
       patch(
         'src/replica/roster.ts',
@@ -680,6 +745,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     rule: 'one-of-all',
     without: 'who may lack what all members have asks one of them first',
+    failure: 'SessionBackwards',
     patches: [
       patch(
         'src/quorum/requests.ts',
@@ -693,6 +759,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     rule: 'known-members',
     without: 'of whom nobody has told, nobody can say what they have',
+    failure: 'SessionBackwards',
     patches: [
       patch('src/replica/seen.ts', '  if (core.holders.copies() === null) return seen;\n', ''),
       ...PARTIAL_TOKENS,
@@ -702,6 +769,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     rule: 'token-maker',
     without: 'a token names who made it',
+    failure: 'SessionBackwards',
     patches: [
       patch(
         'src/replica/seen.ts',
@@ -715,18 +783,21 @@ export const MUTANTS: readonly Mutant[] = [
   {
     rule: 'marker',
     without: 'only a completed round delivers a marker',
+    failure: 'SessionBackwards',
     patches: [patch('src/replica/base-maker.ts', '    this.#write(setRegister(MARKERS, 1, 0));\n', '')],
     profile: 'sessions',
   },
   {
     rule: 'answer-alive',
     without: 'what is alive counts only with all records that were told beside it',
+    failure: 'Vanished',
     patches: [patch('src/sync/receiver.ts', 'if (this.#link.refused > this.#before) {', 'if (this.#number < 0) {')],
     profile: 'slow',
   },
   {
     rule: 'leaf-grant',
     without: 'what one sends outside its grant is refused',
+    failure: 'CameBack',
     patches: [
       patch(
         'src/sync/leaf-trust.ts',
@@ -739,6 +810,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     rule: 'removal-seen',
     without: 'what a peer sends is taken in after what is there was removed',
+    failure: 'UninvitedWrite',
     patches: [
       patch(
         'src/replica/events.ts',
@@ -751,12 +823,14 @@ export const MUTANTS: readonly Mutant[] = [
   {
     rule: 'removal-seen',
     without: 'who writes to a record removes first what is there',
+    failure: 'UninvitedWrite',
     patches: [patch('src/replica/components.ts', 'this.removals.settle(paths)', '{}')],
     profile: 'removals',
   },
   {
     rule: 'removal-seen',
     without: 'what expires meanwhile is removed with the rest',
+    failure: 'UninvitedWrite',
     patches: [
       patch(
         'src/replica/components.ts',
@@ -769,6 +843,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     rule: 'earlier-clock',
     without: 'what was removed before a leaf held more does not come back',
+    failure: 'CameBack',
     patches: [
       patch(
         'crdts/engine.ts',
@@ -781,6 +856,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     rule: 'earlier-clock',
     without: 'records are sent with all that covers them',
+    failure: 'CameBack',
     patches: [
       patch(
         'crdts/engine.ts',
@@ -793,12 +869,14 @@ export const MUTANTS: readonly Mutant[] = [
   {
     rule: 'narrow-safe',
     without: 'nothing is let go that no member has',
+    failure: 'ResidueLeft',
     patches: [patch('src/replica/holding.ts', 'if (this.#hasAll(link)) return', 'if (link.isReady) return')],
     profile: 'prefixes',
   },
   {
     rule: 'write-off',
     without: 'only a member that vouches completes the debt',
+    failure: 'DeliveredWithheld',
     profile: 'rights',
     patches: [
       patch(
@@ -811,6 +889,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     rule: 'vouch-fresh',
     without: 'every member answers before one vouches',
+    failure: 'DeliveredWithheld',
     profile: 'rights',
     patches: [
       patch('src/replica/vouching.ts', 'unansweredCount: links.length', 'unansweredCount: 0'),
@@ -820,36 +899,42 @@ export const MUTANTS: readonly Mutant[] = [
   {
     rule: 'vouch-fresh',
     without: 'a member catches up with the answers before it vouches',
+    failure: 'DeliveredWithheld',
     profile: 'rights',
     patches: [patch('src/replica/vouching.ts', 'poll.awaited.addAll(link.peer.ahead);', '')],
   },
   {
     rule: 'vouch-fresh',
     without: 'a member does not vouch for a leaf that has met a node unknown to it',
+    failure: 'DeliveredWithheld',
     profile: 'rights',
     patches: [patch('src/replica/vouching.ts', 'identity.nodeOf(actor) === null', 'false')],
   },
   {
     rule: 'vouch-fence',
     without: "a member that is polled closes the leaf's earlier links",
+    failure: 'DeliveredWithheld',
     profile: 'rights',
     patches: [patch('src/replica/vouching.ts', 'request >= FIRST_REQUEST &&', 'false &&')],
   },
   {
     rule: 'narrow-actor',
     without: 'a leaf speaks no more for what it has let go',
+    failure: 'Vanished',
     patches: [patch('src/replica/holding.ts', 'identity.disown();\n', '')],
     profile: 'prefixes',
   },
   {
     rule: 'document-whole',
     without: 'all that the peer lacks of a document goes together',
+    failure: 'ReadsLess',
     profile: 'documents',
     patches: [patch('src/sync/outbox.ts', 'portionsOf(this.#withDocuments(records))', 'portionsOf(records)')],
   },
   {
     rule: 'document-whole',
     without: 'with a part of it, all is refused',
+    failure: 'ReadsLess',
     profile: 'documents',
     patches: [
       patch('src/sync/receiver.ts', 'if (isRefused) good = good', 'if (isRefused && good.length < 0) good = good'),
@@ -858,18 +943,21 @@ export const MUTANTS: readonly Mutant[] = [
   {
     rule: 'whole-seat',
     without: 'who goes on in a seat has all that the member had when it gave it',
+    failure: 'DotReused',
     patches: [patch('src/replica/own-writer-id.ts', 'if (!isWhole || ', 'if (')],
     profile: 'visits',
   },
   {
     rule: 'whole-seat',
     without: 'a seat is kept only where all is that its leaf had seen',
+    failure: 'DotReused',
     patches: [patch('src/replica/writer-ids.ts', 'if (link.peer.ahead.isEmpty) ', '')],
     profile: 'visits',
   },
   {
     rule: 'one-seat',
     without: 'a seat is given once',
+    failure: 'DotReused',
     patches: [
       patch('src/replica/writer-ids.ts', '    this.#left.delete(writerId.node);\n    this.#asking', '    this.#asking'),
     ],
@@ -878,11 +966,13 @@ export const MUTANTS: readonly Mutant[] = [
   {
     rule: 'view-whole',
     without: 'a view waits while the store lacks a cause',
+    failure: 'CauseNotShown',
     patches: [patch('src/live/cause-wait.ts', 'return store.hasCausalContext && ', 'return false && ')],
   },
   {
     rule: 'view-whole',
     without: 'a view keeps the earlier version of a record',
+    failure: 'CauseNotShown',
     patches: [
       patch('crdts/records.ts', 'this.changing?.(path);', 'if (before.entries.length === 0) this.changing?.(path);'),
     ],
@@ -890,6 +980,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     rule: 'refusal-unseen',
     without: 'a refused write is never joined',
+    failure: 'RefusedSeen',
     ruled: 'a refused write reverts, and nobody else holds it',
     patches: [
       patch(
@@ -902,6 +993,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     rule: 'refusal-unseen',
     without: 'a copy gives the writer the old value back',
+    failure: 'Diverged',
     ruled: 'a refused write reverts, and nobody else holds it',
     patches: [
       patch(
@@ -914,36 +1006,42 @@ export const MUTANTS: readonly Mutant[] = [
   {
     rule: 'refusal-closed',
     without: 'a rule that throws refuses',
+    failure: 'RefusedSeen',
     ruled: 'a refused write reverts, and nobody else holds it',
     patches: [patch('src/replica/rules/rules.ts', 'return FAILED;', 'return null;')],
   },
   {
     rule: 'refusal-whole',
     without: 'the events of a batch share a timestamp',
+    failure: 'HalfRefused',
     ruled: 'megabytes of offline batches are each allowed or refused whole',
     patches: [patch('src/replica/writing.ts', 'time ??= this', 'time = this')],
   },
   {
     rule: 'refusal-whole',
     without: 'records are held until their batch is whole',
+    failure: 'HalfRefused',
     ruled: 'megabytes of offline batches are each allowed or refused whole',
     patches: [patch('src/replica/rules/gate.ts', 'if (this.#unarrived().isEmpty) return', 'if (number > 0) return')],
   },
   {
     rule: 'refusal-whole',
     without: 'a full gate keeps the batch that may go on',
+    failure: 'HalfRefused',
     ruled: 'megabytes of offline batches are each allowed or refused whole',
     patches: [patch('src/replica/rules/gate.ts', '(batch) => batch.includes(last)', '() => false')],
   },
   {
     rule: 'refusal-whole',
     without: 'the rest of a batch that another member has refused waits',
+    failure: 'RefusedSeen',
     ruled: 439,
     patches: [patch('src/replica/rules/gate.ts', 'isUndone(batch) || ', '')],
   },
   {
     rule: 'refusal-once',
     without: 'a tombstone names how much of the chain is refused in all',
+    failure: 'Miscounted',
     ruled: 'two members refuse one addition',
     patches: [
       patch(
@@ -956,6 +1054,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     rule: 'refusal-once',
     without: 'one of two copies of a chain is cancelled',
+    failure: 'Miscounted',
     ruled: 'two members refuse one reset, twice',
     patches: [
       patch('src/replica/rules/counters.ts', 'some(([, other]) => overlaps(copy, other))', 'some(() => false)'),
@@ -964,12 +1063,14 @@ export const MUTANTS: readonly Mutant[] = [
   {
     rule: 'refusal-once',
     without: 'one of two copies of a value is removed',
+    failure: 'Diverged',
     ruled: 'two members refuse one write, and one copy remains',
     patches: [patch('src/replica/rules/values.ts', 'if (spare.length > 0)', 'if (spare.length < 0)')],
   },
   {
     rule: 'refusal-follows',
     without: "a peer's delete of the original removes the copy",
+    failure: 'OtherUndone',
     ruled: 'an offline delete outlasts the refusals that it had not seen',
     patches: [
       patch(
@@ -982,6 +1083,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     rule: 'refusal-follows',
     without: 'a copy is removed on arrival if its original was deleted here',
+    failure: 'OtherUndone',
     ruled: 'a member that has deleted a value never shows its copy',
     patches: [
       patch('src/replica/rules/values.ts', 'if (!wasCovered(copy.original) ||', 'if (wasCovered(copy.original) ||'),
@@ -990,6 +1092,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     rule: 'refusal-follows',
     without: 'only a delete that had seen the original removes the copy',
+    failure: 'OtherUndone',
     ruled: 'a delete that had not seen a value does not remove its copy',
     patches: [
       patch(
@@ -1003,48 +1106,56 @@ export const MUTANTS: readonly Mutant[] = [
   {
     rule: 'refusal-follows',
     without: 'a concurrent reset adds to the correction of a counter',
+    failure: 'OtherUndone',
     ruled: 'an offline reset outlasts a refused addition',
     patches: [patch('src/replica/rules/counters.ts', 'if (reset.has(chain)) due', 'if (!reset.has(chain)) due')],
   },
   {
     rule: 'refusal-follows',
     without: "a leaf's tombstone names what it deleted",
+    failure: 'OtherUndone',
     ruled: 'a delete that a copy has overtaken removes it only if it had seen the original',
     patches: [patch('src/replica/writing.ts', 'namingDeleted(edit) : edit', 'edit : edit')],
   },
   {
     rule: 'refusal-follows',
     without: 'a copy stays if it is unclear what a delete had seen',
+    failure: 'OtherUndone',
     ruled: 'a delete that a copy has overtaken removes it only if it had seen the original',
     patches: [patch('src/replica/rules/values.ts', 'event.expires === entry.time', 'mayHaveSeen(event, dot)')],
   },
   {
     rule: 'refusal-follows',
     without: 'a reset is judged with its effect on copies',
+    failure: 'NotReverted',
     ruled: 'a reset of the original is judged by what it does to the copy',
     patches: [patch('src/replica/rules/rules.ts', 'this.#counters.settled(change)', 'change')],
   },
   {
     rule: 'refusal-once',
     without: "a leaf's members take turns to refuse a reset",
+    failure: 'Miscounted',
     ruled: 'the members of a leaf take turns to refuse a reset, so nobody counts it twice',
     patches: [patch('src/replica/rules/gate.ts', ' || isEarly)', ')')],
   },
   {
     rule: 'refusal-time',
     without: 'a copy keeps the timestamp of its original',
+    failure: 'OtherUndone',
     ruled: 'a copy loses against a write that would have beaten the original',
     patches: [patch('src/replica/rules/values.ts', 'body, expires }) }, time);', 'body, expires }) });')],
   },
   {
     rule: 'refusal-waits',
     without: 'a forwarded write is not refused',
+    failure: 'OtherUndone',
     ruled: 'a write that a leaf only forwards is not refused',
     patches: [patch('src/replica/rules/gate.ts', 'if (missing.isEmpty) return false;', 'return false;')],
   },
   {
     rule: 'refusal-waits',
     without: 'a refusal waits for the value that it must restore',
+    failure: 'Diverged',
     ruled: 'a refusal restores a value that the member had not received',
     patches: [
       patch(
@@ -1057,18 +1168,21 @@ export const MUTANTS: readonly Mutant[] = [
   {
     rule: 'refusal-removals',
     without: "the dead dots of a leaf's full round are judged",
+    failure: 'NotReverted',
     ruled: 'a delete without a tombstone is judged',
     patches: [patch('src/sync/receiver.ts', 'this.gate?.mayRemove(round.dead) === false', 'false')],
   },
   {
     rule: 'refusal-unseen',
     without: 'an event takes the place of a refused dot, so that rounds find its record',
+    failure: 'Diverged',
     ruled: 'megabytes of offline batches are each allowed or refused whole',
     patches: [patch('src/replica/rules/values.ts', 'if (removed.length === 0) this.#remove(path, []);', '')],
   },
   {
     rule: 'refusal-removals',
     without: 'a record without a new event is judged',
+    failure: 'Diverged',
     ruled: 'a delete by an empty record is judged',
     patches: [
       patch(

@@ -1,6 +1,7 @@
 /**
  * Whether the simulator would notice: rules of docs/internals/RULES.md are left out of the source, one at a time, and the
- * simulator has to find a schedule that breaks, by the kept schedules or by chance within a small budget.
+ * simulator has to find a schedule that breaks, by the kept schedules or by chance within a small budget. The first
+ * failure must be the one that the mutant names.
  *
  * `npm test` tries a tenth of the mutants, `npm run test:full` all of them. support/mutant-catchers.json names the schedule to
  * run first for each mutant. It only saves time: if that schedule passes, the other kept ones run, then random ones.
@@ -33,9 +34,6 @@ const CATCHERS = JSON.parse(readFileSync(join(root, 'test/support/mutant-catcher
 /** The scripts and the kept schedules, by the names that `CATCHERS` uses. */
 const byName = (scripts: readonly testing.Schedule[]): Map<string | undefined, testing.Schedule> =>
   new Map([...scripts.map((script) => [script.name, script] as const), ...KEPT]);
-
-/** The failures that mean a broken law of write rules. A mutant that only crashes does not count. */
-const LAWS = /^(RefusedSeen|HalfRefused|NotReverted|Diverged|Miscounted|OtherUndone)$/;
 
 let folder: string;
 beforeAll(() => {
@@ -105,19 +103,19 @@ describe('a rule that is left out is noticed', () => {
       if (ruled !== undefined) {
         const { runRuleScript, simulateRules } = await load<typeof ruleScripts>(mutant, `mutant-${i}`);
         const run = (): unknown => (typeof ruled === 'number' ? simulateRules(ruled) : runRuleScript(ruled, 1));
-        return expect(run).toThrow(expect.objectContaining({ code: expect.stringMatching(LAWS) }));
+        return expect(run).toThrow(expect.objectContaining({ code: mutant.failure }));
       }
       const { simulate, SCRIPTS } = await load(mutant, `mutant-${i}`);
       const schedules = byName(SCRIPTS);
       const catcher = schedules.get(CATCHERS[`${mutant.rule}: ${mutant.without}`]);
       const kept = [...new Set([...(catcher === undefined ? [] : [catcher]), ...schedules.values()])];
       const report = simulate({ seed: FIRST_SEED, runs: RUNS_MAX, kept, profile: mutant.profile, isShrinking: false });
-      expect(report.failures.map(({ code }) => code)).not.toEqual([]);
+      expect(report.failures.map(({ code }) => code)).toEqual([mutant.failure]);
     },
   );
 
   test.runIf(isThorough)('and with all rules in place nothing fails in the same schedules', async () => {
-    const { simulate, SCRIPTS } = await load({ rule: 'none', without: 'nothing', patches: [] }, 'whole');
+    const { simulate, SCRIPTS } = await load({ rule: 'none', without: 'nothing', failure: 'none', patches: [] }, 'whole');
     const kept = [...byName(SCRIPTS).values()];
     const report = simulate({ seed: FIRST_SEED, runs: runs(20), kept });
     expect(report.failures.map(({ message }) => message)).toEqual([]);
