@@ -115,7 +115,10 @@ describe('a rule that is left out is noticed', () => {
   );
 
   test.runIf(isThorough)('and with all rules in place nothing fails in the same schedules', async () => {
-    const { simulate, SCRIPTS } = await load({ rule: 'none', without: 'nothing', failure: 'none', patches: [] }, 'whole');
+    const { simulate, SCRIPTS } = await load(
+      { rule: 'none', without: 'nothing', failure: 'none', patches: [] },
+      'whole',
+    );
     const kept = [...byName(SCRIPTS).values()];
     const report = simulate({ seed: FIRST_SEED, runs: runs(20), kept });
     expect(report.failures.map(({ message }) => message)).toEqual([]);
