@@ -235,6 +235,30 @@ test('a queue at its limit leaves room for smaller queues, for keys and for leas
   expect(fill((name) => ({ ...acquire, name }))).toBe(0.5);
 });
 
+test('a table that an earlier release filled with one queue is accepted whole, and can be worked off', () => {
+  const source = new Table({ tableBytes: 2 ** 30 });
+  const add = callerOf(source);
+  add(put('k', 100));
+  for (let id = 0; source.rows.bytes < 2 ** 23 - 16_100; id++)
+    add({ ...enqueue('q', `${id}`), value: new Uint8Array(16_000) } as Operation);
+  const table = new Table();
+  expect(table.canHold([source.whole()])).toBe(true);
+  table.apply(source.whole());
+  const run = callerOf(table);
+  const writes = [put('k', 100), put('k', 101), enqueue('q', 'new'), acquire];
+  expect(writes.map((write, i) => run(write, 10_000 + i).code ?? 'done')).toEqual([
+    'done',
+    'AgreementFull',
+    'AgreementFull',
+    'done',
+  ]);
+  for (let id = 0; table.oldestReady('q') !== null; id++) {
+    const token = run(claim('q'), 20_000 + 2 * id).revision;
+    expect(run({ type: 'ack', name: 'q', job: `${id}`, token }, 20_001 + 2 * id).isDone).toBe(true);
+  }
+  expect(table.rows.all().map(({ name }) => name)).toEqual(['k', 'l']);
+});
+
 test('only the last claim of a job can acknowledge it late, and only if that claim expired', () => {
   const table = new Table();
   const run = callerOf(table);
