@@ -52,6 +52,10 @@ export class Caller {
   enter(options: CallOptions): void {
     this.#guard?.();
     checkCall(options);
+    this.checkOpen();
+  }
+
+  checkOpen(): void {
     if (this.#state !== 'open') throw closed();
   }
 

@@ -15,7 +15,7 @@ import { decodeValue } from '../../crdts/types/register.ts';
 import type { Value } from '../../crdts/value.ts';
 import { fitText } from '../protocol/agreement-check.ts';
 import { CLAIM_EXPIRED, type JobRow, type Operation, TTL_MS_MAX } from '../protocol/agreement.ts';
-import { Call, TIMEOUT_MS } from './call.ts';
+import { Call, isOutage, TIMEOUT_MS } from './call.ts';
 import type { Caller } from './caller.ts';
 import { checkFunction, checkInteger, checkLabel, checkTtl } from './checks.ts';
 import { Hold } from './hold.ts';
@@ -242,7 +242,18 @@ class Worker<T> {
 
   /** Resolves to false if the leader is too old to take a job back. The job must then run. */
   async #giveBack({ name, token }: JobRow): Promise<boolean> {
-    return (await new Call(this.#caller, { type: 'release', name, token }).send({ isLate: true })).isDone;
+    const call = new Call(this.#caller, { type: 'release', name, token });
+    // A claim outlasts an outage of the voters. Left to expire, it would cost the job an attempt that never ran.
+    for (let failures = 1; ; failures++) {
+      try {
+        return (await call.send({ isLate: true })).isDone;
+      } catch (error) {
+        const mayRetry = hasCode(error, ['OutcomeUnknown']) ? call.isUnresolved : isOutage(error);
+        if (!mayRetry) throw error;
+        if (failures === 1) this.#report(error);
+        await this.#task.backOff(failures, 100, 2000);
+      }
+    }
   }
 
   /** Never rejects. */
@@ -301,7 +312,8 @@ class Worker<T> {
       signal.throwIfAborted();
       await this.#settings.handler.call(undefined, attempt.job);
       // A handler may return early without having done the work: because of the signal, or because its store closes.
-      if (mayHaveSeenAbort || !hasCode(signal.reason, ['LeaseLost'])) signal.throwIfAborted();
+      if (mayHaveSeenAbort) signal.throwIfAborted();
+      this.#caller.checkOpen();
       return { type: 'ack', ...target };
     } catch (thrown) {
       const error: unknown = signal.aborted ? signal.reason : thrown;

@@ -197,12 +197,16 @@ test('a handler that has found its claim lost does not finish the job', async ()
   expect([attempts, await queue.counts()]).toEqual([[1, 2], EMPTY]);
 });
 
-test('a handler that returns because its store closes does not finish the job', async () => {
+test.each([
+  ['holds', 0],
+  ['has lost', 40_000],
+])('a handler that %s its claim and returns because its store closes does not finish the job', async (_, blockMs) => {
   await queue.add(1);
   queue.work(async () => {
+    block(blockMs);
     for await (const _ of store.agreed('k').watch());
   });
-  await clock.run();
+  await clock.run(1000);
   await store.close();
   expect(voters.rows('job', 'q')).toMatchObject([{ state: 'ready' }]);
 });
@@ -236,6 +240,21 @@ test.each([
   await clock.run(3000);
   expect(seen.map(([attempt]) => attempt)).toEqual(Array(3).fill(expiries + 1));
   expect([Math.max(...seen.map(([, count]) => count)), await queue.counts()]).toEqual([mostAtOnce, EMPTY]);
+});
+
+test('a job on its last attempt still runs if an outage delays giving it back', async () => {
+  await addExpired([1], 1, 2);
+  await store.queue('other').add(2);
+  store.queue('other').work(() => clock.sleep(1000));
+  await clock.run();
+  const { script } = voters;
+  voters.script = (execute, request) => (request.operation.type === 'release' ? unavailable : script)(execute, request);
+  const attempts: number[] = [];
+  queue.work(({ attempt }) => attempts.push(attempt));
+  await clock.run(6000);
+  voters.script = script;
+  await clock.run(60_000);
+  expect([attempts, codesOf(clock.warnings), await queue.counts()]).toEqual([[2], ['NoMajority'], EMPTY]);
 });
 
 test('handlers that never end hold up a job that must run alone, and the jobs after it, for a minute each', async () => {
