@@ -13,7 +13,7 @@ import type { Call, Result } from './messages.ts';
 type Kind = 'request' | 'wait' | 'command';
 
 /** Open calls, from this member or from one peer. The answers to this many requests fit in a lane's queue. */
-const OPEN_MAX: Readonly<Record<Kind, number>> = { request: 4096, wait: 65_536, command: 16 };
+export const OPEN_MAX: Readonly<Record<Kind, number>> = { request: 4096, wait: 65_536, command: 16 };
 /** No call is forwarded over a lane that has this much queued. */
 const QUEUED_BYTES_MAX = 2 ** 23;
 /** In timeouts. Commands normally end earlier, with a more precise error. */

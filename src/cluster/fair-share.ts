@@ -16,6 +16,9 @@
 /** The user of the node's own program, and of every client that needs no token. */
 export const OWNER_USER = 'owner';
 
+/** The node's own program, where it counts apart from local clients because its claims are never revoked. */
+export const PROGRAM_USER = 'program';
+
 /** The name under which a token counts. A user can get any number of tokens, so they all count as one. */
 export function userOf(token: { readonly id: string; readonly user?: string | undefined } | null | undefined): string {
   if (!token) return OWNER_USER;
@@ -36,6 +39,36 @@ interface Account {
   used: number;
   /** The claims that hold something and can be revoked, oldest first, each with its `revoke`. */
   readonly revocable: Map<Claim, () => void>;
+}
+
+/** It has no closures, because a node keeps a claim for each idempotency key. */
+class UserClaim implements Claim {
+  readonly #room: FairShare;
+  readonly user: string;
+  readonly revoke: (() => void) | undefined;
+  held = 0;
+
+  constructor(room: FairShare, user: string, revoke: (() => void) | undefined) {
+    this.#room = room;
+    this.user = user;
+    this.revoke = revoke;
+  }
+
+  take(amount = 1): boolean {
+    if (amount === 0) return true;
+    if (!this.#room.admits(this.user, amount)) return false;
+    this.add(amount);
+    this.#room.trim();
+    return true;
+  }
+
+  add(amount = 1): void {
+    this.#room.change(this, amount);
+  }
+
+  release(amount = this.held): void {
+    this.#room.change(this, -Math.min(amount, this.held));
+  }
 }
 
 export class FairShare {
@@ -65,33 +98,24 @@ export class FairShare {
 
   /** `revoke` must end whatever the claim stands for. The claim is already released when it is called. */
   claim(user: string, revoke?: () => void): Claim {
-    let held = 0;
-    const change = (amount: number): void => {
-      if (amount === 0) return;
-      const account = this.#accounts.get(user) ?? { used: 0, revocable: new Map() };
-      held += amount;
-      account.used += amount;
-      this.#used += amount;
-      if (account.used > 0) this.#accounts.set(user, account);
-      else this.#accounts.delete(user);
-      if (revoke === undefined) return;
-      if (held > 0) account.revocable.set(claim, revoke);
-      else account.revocable.delete(claim);
-      if (account.revocable.size > 0) this.#revocable.add(account);
-      else this.#revocable.delete(account);
-    };
-    const claim: Claim = {
-      take: (amount = 1) => {
-        if (amount === 0) return true;
-        if (!this.admits(user, amount)) return false;
-        change(amount);
-        this.trim();
-        return true;
-      },
-      add: (amount = 1) => change(amount),
-      release: (amount = held) => change(-Math.min(amount, held)),
-    };
-    return claim;
+    return new UserClaim(this, user, revoke);
+  }
+
+  /** Only for `UserClaim`: changes what the claim holds by `amount`. */
+  change(claim: UserClaim, amount: number): void {
+    if (amount === 0) return;
+    const { user, revoke } = claim;
+    const account = this.#accounts.get(user) ?? { used: 0, revocable: new Map() };
+    claim.held += amount;
+    account.used += amount;
+    this.#used += amount;
+    if (account.used > 0) this.#accounts.set(user, account);
+    else this.#accounts.delete(user);
+    if (revoke === undefined) return;
+    if (claim.held > 0) account.revocable.set(claim, revoke);
+    else account.revocable.delete(claim);
+    if (account.revocable.size > 0) this.#revocable.add(account);
+    else this.#revocable.delete(account);
   }
 
   /** Revokes claims of users above the fair share, until the total is within the limit or no such claim is left. */

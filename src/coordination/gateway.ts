@@ -9,8 +9,11 @@ import type { Now } from '../protocol/terms.ts';
 export interface Gateway {
   /** Resolves with a recent decided revision, normally at once. Rejects with `AgreementOff` or `NoMajority`. */
   since(signal: AbortSignal): Promise<number>;
-  /** Makes one try. Without a leader, it answers `unavailable` quickly. It has no timeout of its own. */
-  submit(request: AgreementRequest, signal: AbortSignal): Promise<Answer>;
+  /**
+   * Makes one try. Without a leader, it answers `unavailable` quickly. It has no timeout of its own. A member
+   * counts it against the fair share of `user`, and answers `lost` if another user needs its room.
+   */
+  submit(request: AgreementRequest, signal: AbortSignal, user?: string): Promise<Answer>;
   /**
    * Resolves when another try may succeed: after revision `after`, the key has changed, the lease has become free, or
    * the queue has a ready job. It also resolves early when the leader or the connection changes. It never polls.

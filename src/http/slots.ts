@@ -12,7 +12,7 @@ import type { Caller } from './route.ts';
  */
 const REQUESTS_MAX = 1_024;
 /** The limit on event and byte streams. Each costs about 20 kB plus its share of the store's change feed. */
-const STREAMS_MAX = 2_048;
+export const STREAMS_MAX = 2_048;
 /** The limit on the bodies of running requests, which may wait for minutes. It fits 256 of the largest value. */
 const BODIES_BYTES_MAX = 288 * 2 ** 20;
 /** The limit on response bytes that clients have not read. It allows several slow readers of large responses. */

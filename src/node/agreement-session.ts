@@ -219,7 +219,7 @@ export class AgreementSession {
     call.requestBytes = bytes;
     // Whatever id a leaf chooses, it cannot match one of another token, and so neither learn nor block its outcome.
     const id = createHash('sha256').update(`${request.id}${this.#scope}`).digest('hex').slice(0, 32);
-    return this.#parts.gateway.submit({ ...request, id }, call.ended.signal);
+    return this.#parts.gateway.submit({ ...request, id }, call.ended.signal, userOf(this.#grant));
   }
 
   /** While a reply waits for the leaf, the gateway skips the states in between. */

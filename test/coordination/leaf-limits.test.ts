@@ -3,6 +3,8 @@ import { describe, expect, test } from 'vitest';
 import { HearsayError } from '../../crdts/error.ts';
 import type { Gateway } from '../../src/coordination/gateway.ts';
 import { LeafGateway } from '../../src/coordination/leaf/gateway.ts';
+import { WAITING_MAX } from '../../src/http/agreement/deciding.ts';
+import { STREAMS_MAX } from '../../src/http/slots.ts';
 import { AgreementSession, memberLimits } from '../../src/node/agreement-session.ts';
 import { CALLS_MAX, REQUEST_BYTES_MAX } from '../../src/node/agreement/gateway.ts';
 import { silent as logger } from '../../src/node/logger.ts';
@@ -99,6 +101,11 @@ describe('a member', () => {
     for (const { end } of [first, ...others]) end.onClose('Lost', '');
     await settle();
     expect([usedTotal(), voters.waits.size]).toEqual([0, 0]);
+  });
+
+  test('keeps room for its own waits and watches when leaves and HTTP clients hold all of theirs', () => {
+    const { wait, watch } = memberLimits();
+    expect(Math.max(wait.limit + WAITING_MAX, watch.limit) + STREAMS_MAX + 1_000).toBeLessThan(CALLS_MAX);
   });
 
   test('keeps room for its own requests when leaves send large values', async () => {

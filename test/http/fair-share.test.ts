@@ -2,11 +2,14 @@
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
 import { expect, test } from 'vitest';
+import { encodeValue } from '../../crdts/types/register.ts';
 import { createApi } from '../../src/http/api.ts';
+import { gatewayOf } from '../../src/http/agreement/deciding.ts';
 import { BODY_BYTES_MAX } from '../../src/http/request.ts';
 import { createHttpServer, listen } from '../../src/http/server.ts';
 import { generateKey, issueToken, type Store } from '../../src/index.ts';
 import { OPERATIONS_MAX } from '../../src/quorum/operations.ts';
+import { countWaits } from '../support/agreed-http.ts';
 import { isThorough } from '../support/effort.ts';
 import { eventually } from '../support/eventually.ts';
 import { allOf, ask, EventReader, type Sent } from '../support/http-fake.ts';
@@ -181,4 +184,62 @@ test('a holder whose room one user fills still acknowledges the writes of others
   const [full, other] = holdersOf(members, 'bob').holders as [Store, Store];
   await Promise.all(times(8, (i) => watch(full, 'ann', `/v1/spaces/ann${i}/watch`)));
   expect(await statusOf(other, 'bob', '/v1/spaces/bob/keys/a?w=all&timeoutMs=20000', PUT)).toBe(200);
+});
+
+test.runIf(isThorough)('a user whose forwarded requests hold large bodies does not block others', async () => {
+  const members = await openCluster(3, { key, copies: 2 });
+  const [holder, absent] = holdersOf(members, 'team').holders as [Store, Store];
+  const relay = members.find((member) => member !== holder && member !== absent) as Store;
+  const team = await holder.space('team');
+  await absent.close();
+  const send = (user: string, name: string, query: string, mebibytes: number): Socket => {
+    const body = '{"value":1}'.padEnd(mebibytes * 2 ** 20);
+    return raw(portOf(relay), headOf(user, `PUT /v1/spaces/team/keys/${name}${query}`, body.length) + body);
+  };
+  for (let i = 0; i < 9; i++) {
+    send('ann', `${i}`, '?w=all&timeoutMs=600000', 7);
+    await eventually(() => expect(team.has(`${i}`)).toBe(true));
+  }
+  expect(String(await once(send('ann', 'a', '', 2), 'data'))).toMatch(/^HTTP.1.1 503/);
+  expect(String(await once(send('bob', 'a', '', 2), 'data'))).toMatch(/^HTTP.1.1 200/);
+});
+
+test('at the limit on waits for leases, the oldest of the user who holds most is refused', async () => {
+  const member = await openMember({ key });
+  await member.agreement.init();
+  const waits = await countWaits(member);
+  const lease = (user: string, name: string, body: object) =>
+    ask(portOf(member), `/v1/leases/${name}`, { method: 'POST', body, headers: as(user) });
+  const wait = { op: 'acquire', waitMs: 60_000 };
+  await lease('eve', 'a', { op: 'acquire', ttlMs: 60_000 });
+  const { token } = (await lease('eve', 'b', { op: 'acquire', ttlMs: 60_000 })).json;
+  const oldest = lease('ann', 'a', wait);
+  await eventually(() => expect(waits.count).toBe(1));
+  for (let i = 1; i < 256; i++) lease('ann', 'a', wait).catch(() => {});
+  await eventually(() => expect(waits.count).toBe(256));
+  expect((await lease('ann', 'a', wait)).json).toMatchObject({ code: 'Overloaded' });
+  const bobs = lease('bob', 'b', wait);
+  expect((await Promise.race([oldest, bobs.then(() => undefined)]))?.json).toMatchObject({ code: 'Overloaded' });
+  await lease('eve', 'b', { op: 'release', token });
+  expect((await bobs).status).toBe(200);
+});
+
+test.each([
+  ['requests', 4_096, 1],
+  ['bytes', 1_024, 16 * 1_024],
+])('at the limit on %s that wait for the voters, the oldest of the user who holds most is lost', async (_, n, size) => {
+  const member = await openMember({ key });
+  await member.agreement.init();
+  const gateway = await gatewayOf(member);
+  const since = await gateway.since(new AbortController().signal);
+  const value = encodeValue('x'.repeat(size > 1 ? size - 8 : 1));
+  let count = 0;
+  const submit = async (user: string): Promise<string> => {
+    const operation = { type: 'put', name: 'a', value, version: 0 } as const;
+    const request = { id: `${++count}`.padStart(32, '0'), since, operation };
+    return (await gateway.submit(request, new AbortController().signal, user)).type;
+  };
+  const [oldest, ...others] = await Promise.all([...times(n + 1, () => submit('ann')), submit('bob')]);
+  expect([oldest, ...others.slice(-2)]).toEqual(['lost', 'refused', 'outcome']);
+  expect(new Set(others.slice(0, -2))).toEqual(new Set(['outcome']));
 });

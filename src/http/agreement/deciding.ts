@@ -7,6 +7,7 @@
 import { createHash, randomUUID } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { hasCode, HearsayError } from '../../../crdts/error.ts';
+import { FairShare, userOf } from '../../cluster/fair-share.ts';
 import type { Gateway } from '../../coordination/gateway.ts';
 import { checkOperation } from '../../protocol/agreement-check.ts';
 import { afterTicket, type Operation, type Outcome } from '../../protocol/agreement.ts';
@@ -23,7 +24,7 @@ const RETRY_MS = 100;
 /** Proxies give up after about a minute. This also limits how long a revoked token keeps waiting. */
 export const WAIT_MS_MAX = 60_000;
 /** Waiting requests hold slots (slots.ts). They may take a quarter, so that ordinary requests are always served. */
-const WAITING_MAX = 256;
+export const WAITING_MAX = 256;
 
 export const TIMEOUT_PARAMETER = {
   timeoutMs: {
@@ -101,7 +102,7 @@ export async function decide(call: Call, operationWith: (id: string) => Operatio
       signal.throwIfAborted();
       const wasInDoubt: boolean = isInDoubt;
       isInDoubt = isChange;
-      const answer = await gateway.submit({ id, since, operation }, signal);
+      const answer = await gateway.submit({ id, since, operation }, signal, userOf(caller.token));
       if (answer.type === 'outcome') return answer;
       if (answer.type !== 'lost') isInDoubt = wasInDoubt;
       if (answer.type === 'refused') throw new HearsayError(answer.code, answer.message);
@@ -139,7 +140,10 @@ const unknown = (text: string, facts: Readonly<Record<string, unknown>>): Hearsa
 const noMajority = (reason: string): HearsayError =>
   new HearsayError('NoMajority', `Cannot reach a majority of the voters, so the request was not executed. ${reason}`);
 
-const waitingCounts = new WeakMap<ApiStore, number>();
+const waiters = new WeakMap<ApiStore, FairShare>();
+
+const tooManyWaiters = (): HearsayError =>
+  new HearsayError('Overloaded', `${WAITING_MAX} requests are already waiting for leases or jobs.`);
 
 /**
  * Acquires a lease or claims a job, and tries again for up to `waitMs` whenever that may succeed. `waitedMs` is the time
@@ -162,11 +166,11 @@ export async function decideWithin(
     const outcome = { ...(await decide(call, () => operation, ticket)), waitedMs };
     if (outcome.isDone || waitMs === 0 || deadline.hasPassed) return outcome;
     const gateway = await gatewayOf(store);
-    const count = waitingCounts.get(store) ?? 0;
-    if (count >= WAITING_MAX) {
-      throw new HearsayError('Overloaded', `${WAITING_MAX} requests are already waiting for leases or jobs.`);
-    }
-    waitingCounts.set(store, count + 1);
+    const room = waiters.get(store) ?? new FairShare(WAITING_MAX);
+    waiters.set(store, room);
+    // The last try was refused, so a request that loses its room has acquired nothing.
+    const claim = room.claim(userOf(call.caller.token), () => deadline.abort(tooManyWaiters()));
+    if (!claim.take()) throw tooManyWaiters();
     try {
       if (operation.type === 'claim') await gateway.wait('job', operation.name, outcome.revision, deadline.signal);
       else await gateway.wait('lease', operation.name, afterTicket((ticket ??= outcome.revision)), deadline.signal);
@@ -174,7 +178,7 @@ export async function decideWithin(
       if (deadline.hasPassed) return outcome;
       throw error;
     } finally {
-      waitingCounts.set(store, (waitingCounts.get(store) ?? 1) - 1);
+      claim.release();
     }
   }
 }
@@ -199,6 +203,10 @@ class Deadline implements Disposable {
 
   get signal(): AbortSignal {
     return this.#controller.signal;
+  }
+
+  abort(reason: Error): void {
+    this.#controller.abort(reason);
   }
 
   [Symbol.dispose](): void {

@@ -3,6 +3,7 @@
  * library does on a member. The watch and the revision also serve callers of the routes in agreed.ts.
  */
 import { encodeValue } from '../../../crdts/types/register.ts';
+import { userOf } from '../../cluster/fair-share.ts';
 import { checkName, checkOperation, checkRange } from '../../protocol/agreement-check.ts';
 import type { Answer as TryAnswer, Operation, RowKind } from '../../protocol/agreement.ts';
 import { gatewayOf, READ_CODES, requestIdOf, VIEW_CODES } from '../agreement/deciding.ts';
@@ -116,7 +117,7 @@ async function tryOnce({ store, body, caller, signal }: Call): Promise<Answer> {
   const gateway = await gatewayOf(store);
   // An error response means that the try was not executed, which is not certain once it is submitted.
   const answer = await gateway
-    .submit({ id, since: body['since'] as number, operation: operation as Operation }, signal())
+    .submit({ id, since: body['since'] as number, operation: operation as Operation }, signal(), userOf(caller.token))
     .catch((): TryAnswer => ({ type: 'lost' }));
   return { json: answer.type === 'outcome' ? { ...answer, row: answer.row && rowJson(answer.row) } : answer };
 }

@@ -6,6 +6,7 @@
  * and its key, and failed before it replicated them.
  */
 import { HearsayError } from '../../../crdts/error.ts';
+import { FairShare, userOf } from '../../cluster/fair-share.ts';
 import type { ApiSpaces } from '../api-spaces.ts';
 import type { RawBody } from '../request.ts';
 import { type Answer, type Call, isWrite, type Route, type ServerEvent } from '../route.ts';
@@ -32,7 +33,7 @@ const SUSPICION_CHECK_MS = 250;
 
 /** The memory limit for the bodies of all requests that this process is forwarding. */
 const BODIES_BYTES_MAX = 64 * 2 ** 20;
-let bodiesBytes = 0;
+const bodies = new FairShare(BODIES_BYTES_MAX);
 
 export interface Forwarding {
   readonly spaces: ApiSpaces;
@@ -51,13 +52,13 @@ export async function forward(forwarding: Forwarding, nodes: readonly string[]):
   if (nodes.length === 0) return undefined;
   const body = forwarding.body();
   const bytes = body?.bytes.length ?? 0;
-  if (bodiesBytes + bytes > BODIES_BYTES_MAX)
+  const claim = bodies.claim(userOf(forwarding.call.caller.token));
+  if (!claim.take(bytes))
     throw new HearsayError('Overloaded', 'Too many large request bodies are being forwarded. Try again later.');
-  bodiesBytes += bytes;
   try {
     return await tryEach(forwarding, nodes, body);
   } finally {
-    bodiesBytes -= bytes;
+    claim.release();
   }
 }
 
@@ -68,7 +69,9 @@ async function tryEach(forwarding: Forwarding, nodes: readonly string[], body?: 
     signal.throwIfAborted();
     const channel = spaces.tunnel(node, 'http', new Uint8Array());
     if (channel === undefined) continue;
-    const exchange = new Exchange(new Tunnel(channel), forwarding, signal);
+    const tunnel = new Tunnel(channel);
+    tunnel.readFor(userOf(call.caller.token));
+    const exchange = new Exchange(tunnel, forwarding, signal);
     // A frozen holder keeps its link for a long time. A read need not wait for that.
     const giveUp = (): void => {
       if (!isWrite(route) && isOvertaken(forwarding, node, nodes.slice(index + 1))) exchange.end();

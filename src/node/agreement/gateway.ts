@@ -3,7 +3,9 @@
  * calls, and leaves permissions to its callers.
  */
 import { HearsayError } from '../../../crdts/error.ts';
+import { OPEN_MAX } from '../../agreement/calls.ts';
 import { isInRange } from '../../agreement/table-rows.ts';
+import { FairShare, PROGRAM_USER } from '../../cluster/fair-share.ts';
 import type { Gateway } from '../../coordination/gateway.ts';
 import { checkRange } from '../../protocol/agreement-check.ts';
 import { checkRequest } from '../../protocol/agreement-codec.ts';
@@ -20,12 +22,17 @@ import type { Node } from '../node.ts';
 import { Waiters } from '../waiters.ts';
 import { closedError, type Driver, type ViewListener } from './driver.ts';
 
-/** The limit for each of: unanswered requests, waits, and watches. Beyond it, calls are refused with `Overloaded`. */
-export const CALLS_MAX = 10_000;
+/**
+ * The limit on waits, and that on watches. Beyond it, calls are refused with `Overloaded`. Leaves and HTTP clients
+ * together cannot reach it, so it need not be divided among users.
+ */
+export const CALLS_MAX = 12_288;
 /** The limit for the values in unanswered requests: twice a full table. */
 export const REQUEST_BYTES_MAX = 16 * 2 ** 20;
 /** How long `since` waits for a member's first view. */
 const FIRST_VIEW_MS = 1_000;
+
+const REVOKED = new Error('Another user needed the room of this request.');
 
 interface Watcher {
   readonly range: RowRange;
@@ -35,8 +42,8 @@ interface Watcher {
 export class MemberGateway implements Gateway {
   readonly #driver: Driver;
   readonly #node: Node;
-  #requestCount = 0;
-  #requestBytes = 0;
+  readonly #requests = new FairShare(OPEN_MAX.request);
+  readonly #requestBytes = new FairShare(REQUEST_BYTES_MAX);
   #waitCount = 0;
   #watchCount = 0;
   /** By name, so that a change visits few of them. Those of prefixes are under '', which is not a name. */
@@ -80,25 +87,41 @@ export class MemberGateway implements Gateway {
     return this.revision;
   }
 
-  async submit(request: AgreementRequest, signal: AbortSignal): Promise<Answer> {
+  async submit(request: AgreementRequest, signal: AbortSignal, user?: string): Promise<Answer> {
     this.#check(signal);
     checkRequest(request);
     const { failure } = this.#driver;
     if (failure !== null) return { type: 'unavailable', reason: failure.message };
     const { operation } = request;
     const bytes = 'value' in operation ? (operation.value?.length ?? 0) : 0;
-    if (this.#requestCount >= CALLS_MAX || this.#requestBytes + bytes > REQUEST_BYTES_MAX) {
-      const message = `${this.#requestCount} agreement requests with ${this.#requestBytes} bytes are unanswered on this member. Await some before making more.`;
-      return { type: 'refused', code: 'Overloaded', message };
-    }
-    this.#requestCount++;
-    this.#requestBytes += bytes;
+    const ended = new AbortController();
+    const abort = (): void => ended.abort(signal.reason);
+    const revoke = user === undefined ? undefined : () => ended.abort(REVOKED);
+    const count = this.#requests.claim(user ?? PROGRAM_USER, revoke);
+    const size = this.#requestBytes.claim(user ?? PROGRAM_USER, revoke);
     try {
-      return (await this.#driver.call((machine, ticket, at) => machine.submit(ticket, request, at), signal)) as Answer;
+      // Check the bytes first, so that a refused request takes no room from others.
+      if (!this.#requestBytes.admits(user ?? PROGRAM_USER, bytes) && bytes > 0) return this.#refusal();
+      if (!count.take()) return this.#refusal();
+      size.add(bytes);
+      this.#requestBytes.trim();
+      signal.addEventListener('abort', abort);
+      const answer = this.#driver.call((machine, ticket, at) => machine.submit(ticket, request, at), ended.signal);
+      return (await answer) as Answer;
+    } catch (error) {
+      // It may have reached the leader. Its caller repeats it with the same id.
+      if (error === REVOKED) return { type: 'lost' };
+      throw error;
     } finally {
-      this.#requestCount--;
-      this.#requestBytes -= bytes;
+      signal.removeEventListener('abort', abort);
+      count.release();
+      size.release();
     }
+  }
+
+  #refusal(): Answer {
+    const message = `${this.#requests.used} agreement requests with ${this.#requestBytes.used} bytes are unanswered on this member. Await some before making more.`;
+    return { type: 'refused', code: 'Overloaded', message };
   }
 
   async wait(kind: RowKind, name: string, after: number, signal: AbortSignal): Promise<void> {

@@ -5,12 +5,9 @@
  * When that user closes it, or loses it to a user below the fair share, it counts against the next one.
  */
 import { HearsayError } from '../../../crdts/error.ts';
-import { type Claim, FairShare } from '../../cluster/fair-share.ts';
+import { type Claim, FairShare, PROGRAM_USER } from '../../cluster/fair-share.ts';
 import type { SpaceUser } from '../../http/api-spaces.ts';
 import { SPACES_LIMITS } from '../../spaces/contract.ts';
-
-/** The handles of the node's own program. They are never closed for it, so they count apart from local HTTP clients. */
-const PROGRAM = 'program';
 
 interface Use {
   readonly revoke: SpaceUser['revoke'] | undefined;
@@ -36,7 +33,7 @@ export class OpenSpaces {
   }
 
   /** Returns the function that ends this use of the space. It is idempotent. Throws `Overloaded`. */
-  enter(name: string, { user, revoke }: { user: string } & Partial<SpaceUser> = { user: PROGRAM }): () => void {
+  enter(name: string, { user, revoke }: { user: string } & Partial<SpaceUser> = { user: PROGRAM_USER }): () => void {
     const isNew = !this.#spaces.has(name);
     const space = isNew ? this.#open(name, user) : (this.#spaces.get(name) as OpenSpace);
     const use: Use = { revoke };
@@ -56,7 +53,7 @@ export class OpenSpaces {
   }
 
   #count(name: string, user: string): Claim {
-    const claim = this.#room.claim(user, user === PROGRAM ? undefined : () => this.#revoke(name, user));
+    const claim = this.#room.claim(user, user === PROGRAM_USER ? undefined : () => this.#revoke(name, user));
     claim.add();
     return claim;
   }
