@@ -4,7 +4,7 @@ import { namesOf } from '../../crdts/record.ts';
 import { replaceChunks } from '../../crdts/types/chunks.ts';
 import { registerValue } from '../../crdts/types/register.ts';
 import type { Value } from '../../crdts/value.ts';
-import { type Notice, NOTICES } from '../cluster/notices.ts';
+import { type Notice, NOTICES, type StoredNotice } from '../cluster/notices.ts';
 import { hubOf } from '../live/hub.ts';
 import { type Live, LiveValue } from '../live/live.ts';
 import { share } from '../live/sharing.ts';
@@ -55,8 +55,10 @@ function listOf(source: Source): RefusedWrites {
   const get = (): readonly RefusedWrite[] => {
     const items: RefusedWrite[] = [];
     for (const [path, entries] of isListed ? host.scan(NOTICES, endOfPrefix(NOTICES)) : []) {
-      const notice = registerValue(entries, Date.now()) as Notice | undefined;
-      if (notice !== undefined) items.push({ id: path.slice(NOTICES.length), ...notice, value: notice.value });
+      const stored = registerValue(entries, Date.now()) as StoredNotice | undefined;
+      if (stored === undefined) continue;
+      const { user: _, ...notice } = stored;
+      items.push({ id: path.slice(NOTICES.length), ...notice, value: notice.value });
     }
     return (list = share(list, items));
   };

@@ -32,3 +32,8 @@ export interface Notice {
   /** The number of records in the refused batch. */
   readonly batchSize: number;
 }
+
+export interface StoredNotice extends Notice {
+  /** Whose share of the limit on notices it uses (fair-share.ts). Absent if an older member wrote it. */
+  readonly user?: string;
+}
