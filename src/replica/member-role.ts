@@ -14,6 +14,7 @@ import { Answers } from '../sync/answers.ts';
 import type { Assignment, Core, Now } from '../sync/core.ts';
 import { packGone } from '../sync/gone.ts';
 import { LeafTrust } from '../sync/leaf-trust.ts';
+import type { Accounts } from '../sync/rewrite-budget.ts';
 import type { Link } from '../sync/link.ts';
 import { PathOrder } from '../sync/path-order.ts';
 import { type Intake, Receiver } from '../sync/receiver.ts';
@@ -44,6 +45,7 @@ export class MemberRole implements RoleHooks {
   readonly #baseMaker: BaseMaker;
   readonly #secondHop: SecondHop;
   readonly #vouching: Vouching;
+  readonly #accounts: Accounts = new Map();
 
   constructor(parts: RoleParts, rules: readonly Rule[]) {
     const { core, links, now, writing } = parts;
@@ -68,7 +70,8 @@ export class MemberRole implements RoleHooks {
 
   newPeer(link: Link, intake: Intake, nowMs: number): Peer {
     const sender = new Sender(this.#core, link, nowMs, Answers);
-    const receiver = new Receiver(this.#core, link, intake, LeafTrust, this.rules.gate(link, intake));
+    const trustOf = (rights: LeafRights): LeafTrust => new LeafTrust(this.#core, link, rights, this.#accounts);
+    const receiver = new Receiver(this.#core, link, intake, trustOf, this.rules.gate(link, intake));
     return { link, sender, receiver, traces: new Traces() };
   }
 

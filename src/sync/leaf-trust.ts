@@ -15,6 +15,7 @@
  */
 import { Clock } from '../../crdts/clock.ts';
 import type { Actor } from '../../crdts/dot.ts';
+import type { HeldDot } from '../../crdts/engine.ts';
 import { PARSED_BYTES_A_DOT, SplitRow } from '../../crdts/large-counters.ts';
 import { type Entry, ofKind, type Row, type SentRecord } from '../../crdts/record.ts';
 import { type Path, SYSTEM } from '../../crdts/path.ts';
@@ -26,7 +27,7 @@ import type { Core } from './core.ts';
 import { isBelow } from './watermarks.ts';
 import { checkCausalContext, checkNewGaps, checkScopes, leafClockBytesMax } from './leaf-clocks.ts';
 import type { Link } from './link.ts';
-import { payloadBytesOf, RewriteBudget } from './rewrite-budget.ts';
+import { type Accounts, payloadBytesOf, RewriteBudget } from './rewrite-budget.ts';
 import type { Trust } from './trust.ts';
 
 /** Dots per record up to which a leaf may add more. For a counter, it limits the dots of one actor and of one message. */
@@ -61,15 +62,15 @@ export class LeafTrust implements Trust {
   readonly #core: Core;
   readonly #link: Link;
   readonly #rights: LeafRights;
-  readonly #rewrites = new RewriteBudget();
+  readonly #rewrites: RewriteBudget;
   /** Events of other writers that the leaf had seen and this node had not when the leaf's round began. */
   #offered = new Clock();
 
-  constructor(core: Core, link: Link, rights: LeafRights) {
+  constructor(core: Core, link: Link, rights: LeafRights, accounts: Accounts) {
     this.#core = core;
     this.#link = link;
     this.#rights = rights;
-    link.rewrites = this.#rewrites;
+    link.rewrites = this.#rewrites = new RewriteBudget(accounts, link.info?.node ?? '', () => link.heardMs);
   }
 
   get causalContextBytesMax(): number {
@@ -77,7 +78,17 @@ export class LeafTrust implements Trust {
   }
 
   mayAfford(records: readonly SentRecord[]): boolean {
-    return this.#rewrites.allows(records, this.#link.heardMs);
+    return this.#rewrites.allows(records);
+  }
+
+  mayAffordFullRound(): boolean {
+    return !this.#rewrites.isSpent;
+  }
+
+  walk(remaining: Clock, limit: number): HeldDot[] {
+    const held = this.#core.engine.walk(remaining, limit);
+    this.#rewrites.chargeWalk(held.length);
+    return held.filter(({ path }) => this.#link.isHeldThere(path) && this.#rights.maySpeakOf(path));
   }
 
   mayKeep(record: SentRecord, heldCount: number | null): boolean {
@@ -171,20 +182,12 @@ export class LeafTrust implements Trust {
 
   deadOf(dead: Clock): Clock {
     const heeded = new Clock();
-    while (!dead.isEmpty) {
-      for (const { actor, n, path } of this.#core.engine.walk(dead, WALK_DOTS)) {
-        if (this.isHeededAbout(path)) heeded.add(actor, n);
-      }
-    }
+    while (!dead.isEmpty) for (const { actor, n } of this.walk(dead, WALK_DOTS)) heeded.add(actor, n);
     return heeded;
   }
 
   checkScopes(scopes: Clock): void {
     checkScopes(this.#link, scopes);
-  }
-
-  isHeededAbout(path: Path): boolean {
-    return this.#link.isHeldThere(path) && this.#rights.maySpeakOf(path);
   }
 
   /** ⚑ leaf-range: only members answer reads. A leaf knows only its own prefixes and is never asked. */

@@ -36,6 +36,7 @@ import { isHashOf } from '../../crdts/hashed-clock.ts';
 import { type Path, PATH_BYTES_MAX } from '../../crdts/path.ts';
 import { readRecords, type SentRecord } from '../../crdts/record.ts';
 import { withChainContext } from '../../crdts/types/counter.ts';
+import type { LeafRights } from '../cluster/grants.ts';
 import {
   type Alive,
   type AliveRange,
@@ -50,7 +51,6 @@ import { inActorOrder, readGone } from './gone.ts';
 import { readClock } from './leaf-clocks.ts';
 import type { Link } from './link.ts';
 import { decodeClock, encodeClock } from './wire-clock.ts';
-import type { LeafTrust } from './leaf-trust.ts';
 import { MemberTrust, type Trust } from './trust.ts';
 import { checkWeight } from './weight.ts';
 
@@ -75,6 +75,8 @@ interface Round {
   /** Dots in these scopes that the sender did not list. */
   readonly dead: Clock;
   readonly sent: Clock;
+  /** Dots that an earlier `complete` found to need no answer, so that a repeated one does not walk them again. */
+  readonly passed: Clock;
   /** The last message that the sender knew to be acknowledged. */
   readonly acked: number;
   isSpoilt: boolean;
@@ -115,6 +117,8 @@ export interface Gate {
   acknowledge(number: number, isRefused: boolean): void;
 }
 
+type NewTrust = (rights: LeafRights) => Trust;
+
 export class Receiver {
   readonly gate: Gate | undefined;
   readonly #core: Core;
@@ -127,11 +131,11 @@ export class Receiver {
   /** Bytes received since the last `arrived` message. */
   #silentBytes = 0;
   #round: Round | null = null;
-  readonly #leafTrust: typeof LeafTrust | null;
+  readonly #leafTrust: NewTrust | null;
   #chosenTrust: Trust | null = null;
 
   /** `leafTrust` is null if no leaf can connect to this node. */
-  constructor(core: Core, link: Link, intake: Intake, leafTrust: typeof LeafTrust | null, gate?: Gate) {
+  constructor(core: Core, link: Link, intake: Intake, leafTrust: NewTrust | null, gate?: Gate) {
     this.gate = gate;
     this.#core = core;
     this.#link = link;
@@ -147,9 +151,7 @@ export class Receiver {
   get #trust(): Trust {
     const { rights } = this.#link;
     return (this.#chosenTrust ??=
-      rights === null || this.#leafTrust === null
-        ? new MemberTrust(this.#core, this.#link)
-        : new this.#leafTrust(this.#core, this.#link, rights));
+      rights === null || this.#leafTrust === null ? new MemberTrust(this.#core, this.#link) : this.#leafTrust(rights));
   }
 
   /** Processes a data message. `number` is its sequence number on the link. */
@@ -251,12 +253,20 @@ export class Receiver {
       scopes: new Clock(),
       dead: new Clock(),
       sent: new Clock(),
+      passed: new Clock(),
       acked: message.acked,
       // The round skips dots in flight in earlier messages. It fails if one was refused and the sender did not know
       // yet.
       isSpoilt: message.acked < this.#link.refused,
     };
+    if (message.slow) this.#failIfTooCostly(this.#round);
     this.#acknowledge(false);
+  }
+
+  #failIfTooCostly(round: Round): void {
+    if (this.#trust.mayAffordFullRound()) return;
+    this.#core.count('refused: full rounds too often');
+    round.isSpoilt = true;
   }
 
   #wholeClock(): Clock {
@@ -269,7 +279,11 @@ export class Receiver {
     const round = this.#round;
     const scope = this.#trust.scopeOf(this.#scopeOf(message));
     const dead = this.#deadIn(scope, message);
-    if (round !== null) {
+    // A round that did not begin as a full one has not been checked yet.
+    if (round?.whole === null) this.#failIfTooCostly(round);
+    if (round !== null && !round.isSpoilt) {
+      // Only the first list about a dot counts, so that a round walks it once.
+      dead.removeAll(round.scopes);
       round.scopes.addAll(scope);
       round.dead.addAll(this.#trust.deadOf(dead));
       this.#trust.checkScopes(round.scopes);
@@ -353,11 +367,11 @@ export class Receiver {
     const rest = round.whole.intersect(this.#core.engine.clock);
     rest.removeAll(round.scopes);
     rest.removeAll(round.sent);
-    while (!rest.isEmpty && unaccounted.isEmpty) {
-      for (const { actor, n, path } of this.#core.engine.walk(rest, NAMED_DOTS)) {
-        if (this.#trust.isHeededAbout(path)) unaccounted.add(actor, n);
-      }
-    }
+    rest.removeAll(round.passed);
+    const all = rest.clone();
+    while (!rest.isEmpty && unaccounted.isEmpty)
+      for (const { actor, n } of this.#trust.walk(rest, NAMED_DOTS)) unaccounted.add(actor, n);
+    if (!unaccounted.isEmpty) round.passed.addAll(all.minus(rest).minus(unaccounted));
     return unaccounted;
   }
 

@@ -5,10 +5,15 @@
  * names all the dots of the record that it keeps, which makes its message as large as that work. But a leaf could also
  * add one concurrent value at a time to a record of thousands, and the total work would be quadratic.
  *
- * So each link has a balance, measured in dots. A change is charged for the part of the stored record that its own size
+ * So each leaf has a balance, measured in dots. A change is charged for the part of the stored record that its own size
  * does not account for, and the balance refills with time. While it is negative, the member refuses the messages that
  * change a charged record again. Like any refused message, they are sent again later, so nothing is lost. The first
  * change of each record is always accepted, and so is any change of a small record.
+ *
+ * A leaf's full round also takes few bytes, and can make the member walk its whole dot index. That is charged too. A full
+ * round that begins while the balance is negative fails, and the leaf retries it. Any other may run to its end.
+ *
+ * The balance belongs to the leaf's node id, so reconnecting does not refill it.
  */
 import type { Path } from '../../crdts/path.ts';
 import type { Entry, SentRecord } from '../../crdts/record.ts';
@@ -24,22 +29,49 @@ const DOTS_A_SENT_DOT = 4;
 const SENT_BYTES_A_DOT = 16;
 /** Charged records that are told apart. With more, every message waits for the balance. */
 const PATHS_MAX = 1_000;
+/** Reading this many dots from the index costs as much as storing one again. */
+const WALKED_DOTS_A_DOT = 2;
+/** Leaves whose balance is remembered. */
+const ACCOUNTS_MAX = 1_000;
 
 export const payloadBytesOf = (entries: readonly Entry[]): number =>
   entries.reduce((sum, { body }) => sum + body.length, 0);
 
-export class RewriteBudget {
-  #balance = BALANCE_MAX;
-  #refilledMs = 0;
+interface Account {
+  balance: number;
+  refilledMs: number;
   /** The records charged since the balance was last found not to be negative. */
-  readonly #charged = new Set<Path>();
+  readonly charged: Set<Path>;
+}
+
+/** The accounts of a member's leaves by node id, least recently charged first. A leaf without one has the full balance. */
+export type Accounts = Map<string, Account>;
+
+const balanceOf = ({ balance, refilledMs }: Account, nowMs: number): number =>
+  Math.min(BALANCE_MAX, balance + DOTS_A_MS * (nowMs - refilledMs));
+
+export class RewriteBudget {
+  readonly #accounts: Accounts;
+  readonly #node: string;
+  readonly #nowMs: () => number;
+
+  constructor(accounts: Accounts, node: string, nowMs: () => number) {
+    this.#accounts = accounts;
+    this.#node = node;
+    this.#nowMs = nowMs;
+  }
+
+  get isSpent(): boolean {
+    const account = this.#accounts.get(this.#node);
+    return account !== undefined && balanceOf(account, this.#nowMs()) < 0;
+  }
 
   /** Call for each message, before its records are charged. Returns false if it must be refused. */
-  allows(records: readonly SentRecord[], nowMs: number): boolean {
-    this.#balance = Math.min(BALANCE_MAX, this.#balance + DOTS_A_MS * (nowMs - this.#refilledMs));
-    this.#refilledMs = nowMs;
-    if (this.#balance >= 0) this.#charged.clear();
-    return this.#charged.size < PATHS_MAX && !records.some(({ path }) => this.#charged.has(path));
+  allows(records: readonly SentRecord[]): boolean {
+    const charged = this.#accounts.get(this.#node)?.charged;
+    if (charged === undefined) return true;
+    if (!this.isSpent) charged.clear();
+    return charged.size < PATHS_MAX && !records.some(({ path }) => charged.has(path));
   }
 
   /** Charges for a change of `path` that costs `dots`. `sent` is what the leaf sent for it. */
@@ -47,7 +79,27 @@ export class RewriteBudget {
     if (dots <= FREE_DOTS) return;
     const rest = dots - FREE_DOTS - DOTS_A_SENT_DOT * (sent.length + payloadBytesOf(sent) / SENT_BYTES_A_DOT);
     if (rest <= 0) return;
-    this.#balance -= rest;
-    if (this.#charged.size < PATHS_MAX) this.#charged.add(path);
+    const { charged } = this.#spend(rest);
+    if (charged.size < PATHS_MAX) charged.add(path);
+  }
+
+  /** Charges for reading `count` dots from the index. */
+  chargeWalk(count: number): void {
+    if (count > 0) this.#spend(count / WALKED_DOTS_A_DOT);
+  }
+
+  #spend(dots: number): Account {
+    const accounts = this.#accounts;
+    const nowMs = this.#nowMs();
+    const before = accounts.get(this.#node);
+    accounts.delete(this.#node);
+    for (const [node, oldest] of accounts) {
+      if (accounts.size < ACCOUNTS_MAX && balanceOf(oldest, nowMs) < BALANCE_MAX) break;
+      accounts.delete(node);
+    }
+    const balance = (before === undefined ? BALANCE_MAX : balanceOf(before, nowMs)) - dots;
+    const account = { balance, refilledMs: nowMs, charged: before?.charged ?? new Set<Path>() };
+    accounts.set(this.#node, account);
+    return account;
   }
 }

@@ -8,7 +8,7 @@
  */
 import type { Clock } from '../../crdts/clock.ts';
 import type { Actor } from '../../crdts/dot.ts';
-import type { Path } from '../../crdts/path.ts';
+import type { HeldDot } from '../../crdts/engine.ts';
 import type { SentRecord } from '../../crdts/record.ts';
 import type { Core } from './core.ts';
 import type { Link } from './link.ts';
@@ -19,6 +19,8 @@ export interface Trust {
   readonly causalContextBytesMax: number;
   /** Returns false to refuse a whole message for now, because of the work that it would cause. */
   mayAfford(records: readonly SentRecord[]): boolean;
+  /** Returns false if a full round that begins now must fail, because of the work that the peer has caused. */
+  mayAffordFullRound(): boolean;
   /**
    * Returns false to refuse this record without refusing the others in its message. `heldCount` is the number of dots at
    * its path that wait for the verdict of write rules, or null if the peer's writes are not judged.
@@ -36,8 +38,8 @@ export interface Trust {
   deadOf(dead: Clock): Clock;
   /** Checks the union of the scopes that the peer has listed in this round. */
   checkScopes(scopes: Clock): void;
-  /** Whether the peer can know which dots are live at this path. */
-  isHeededAbout(path: Path): boolean;
+  /** Like `Engine.walk`, but leaves out the paths at which the peer cannot know which dots are live. */
+  walk(remaining: Clock, limit: number): HeldDot[];
   /** Called when the peer answers a read. */
   checkAnswer(): void;
   /** Returns the GC watermarks that the peer is entitled to advertise. Called for each `complete`. */
@@ -81,8 +83,12 @@ export class MemberTrust implements Trust {
     return true;
   }
 
-  isHeededAbout(): boolean {
+  mayAffordFullRound(): boolean {
     return true;
+  }
+
+  walk(remaining: Clock, limit: number): HeldDot[] {
+    return this.#core.engine.walk(remaining, limit);
   }
 
   mayComplete(): boolean {

@@ -1,11 +1,14 @@
 /** Limits on the work that a leaf causes with small messages, and that they lose no write of an honest leaf. */
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
+import { Writer } from '../../crdts/bytes.ts';
 import { Clock, clockOf } from '../../crdts/clock.ts';
-import { keyPrefix, type Path, typed } from '../../crdts/path.ts';
-import type { Entry, SentRecord } from '../../crdts/record.ts';
+import { keyPrefix, type Path, SYSTEM, typed } from '../../crdts/path.ts';
+import { type Entry, NO_BYTES, type SentRecord, writeRecords } from '../../crdts/record.ts';
 import { encodeValue } from '../../crdts/types/register.ts';
 import { roleInNodeWith } from '../../src/replica/roles.ts';
+import { encodeClock } from '../../src/sync/wire-clock.ts';
 import { chain, Flood, live, record, times } from '../support/flood.ts';
+import { ScriptedPeer } from '../support/scripted-peer.ts';
 import { World } from '../support/wire.ts';
 
 const TOO_OFTEN = 'refused: large record changed too often';
@@ -41,6 +44,23 @@ describe('[LIMITS] a leaf that changes a large record with small messages', () =
     flood.send([record(REGISTER, [live(1, 22)])]);
     expect(engine.read(REGISTER).entries).toHaveLength(10_022);
     expect(flood.a.closed).toEqual([]);
+  });
+
+  it('gets no new budget by reconnecting, and does not use that of another leaf', () => {
+    const flood = alone();
+    flood.send([record(REGISTER, values(10_000))]);
+    trickle(flood, (n) => record(REGISTER, [live(1, n)]));
+    const isAcceptedFrom = (node: number): boolean => {
+      const writer = new Writer();
+      writeRecords(writer, [record(REGISTER, [live(1 + node, 1)])]);
+      const peer = new ScriptedPeer(flood.world, flood.a, 'leaf', node).ready();
+      peer.say({ type: 'records', shard: 0, told: NO_BYTES, records: writer.finish() });
+      return flood.a.replica.engine.clock.contains(clockOf([live(1 + node, 1)]));
+    };
+    flood.a.replica.disconnect(flood.peer.link, flood.world.now());
+    const refusedCount = flood.a.count(TOO_OFTEN);
+    expect([isAcceptedFrom(1), isAcceptedFrom(2)]).toEqual([false, true]);
+    expect(flood.a.count(TOO_OFTEN)).toBe(refusedCount + 1);
   });
 
   it('is charged for the bytes of the values that stay', () => {
@@ -88,6 +108,58 @@ describe('[LIMITS] a leaf that changes a large record with small messages', () =
       flood.send([record(REGISTER, [live(1, n, encodeValue('bad'))])], clockOf(engine.read(REGISTER).entries));
     expect([flood.a.count('rules: refused'), flood.a.count(TOO_OFTEN)]).toEqual([2, 2]);
     expect(flood.a.data.register('k').conflicts()).toHaveLength(1_700);
+  });
+});
+
+describe('[LIMITS] a leaf that makes a member walk its dots', () => {
+  const DOTS = 10_000;
+  const all = encodeClock(clockOf(values(DOTS)));
+
+  function listing(path = REGISTER) {
+    const flood = alone();
+    const { engine } = flood.a.replica;
+    engine.receive([record(path, values(DOTS))], new Clock(), new Clock());
+    const walk = vi.spyOn(engine, 'walk');
+    const { peer } = flood;
+    return {
+      flood,
+      begin: (slow = true) => peer.saySoon({ type: 'begin', shard: 0, told: all, slow, acked: 0, actors: NO_BYTES }),
+      list: () => peer.saySoon({ type: 'alive', shard: 0, scope: all, held: NO_BYTES }),
+      complete: () => peer.saySoon({ type: 'complete', shard: 0, floors: NO_BYTES }),
+      /** How often the member has read all dots. */
+      walkCount: () => Math.round(walk.mock.results.reduce((sum, { value }) => sum + value.length, 0) / DOTS),
+    };
+  }
+
+  it('causes one walk however often it repeats a list in a round', () => {
+    const { begin, list, walkCount } = listing();
+    begin();
+    for (let i = 0; i < 20; i++) list();
+    expect(walkCount()).toBe(1);
+  });
+
+  it('causes one walk however often it repeats the end of a round', () => {
+    // The leaf has no say about this record, so the walk goes on to the one after it.
+    const { flood, begin, complete, walkCount } = listing(`${SYSTEM}z`);
+    const last = live(0, DOTS + 1);
+    flood.send([record(REGISTER, [last])], clockOf([last]));
+    begin();
+    for (let i = 0; i < 20; i++) complete();
+    expect([flood.a.count('round: dots named'), walkCount()]).toEqual([20, 1]);
+  });
+
+  it.each([true, false])('has to wait once its rounds have used its budget (announced as full: %s)', (isFull) => {
+    const { flood, begin, list, complete, walkCount } = listing();
+    for (let i = 0; i < 60; i++) {
+      begin(isFull);
+      list();
+    }
+    complete();
+    expect(walkCount()).toBe(41);
+    expect(flood.a.replica.engine.read(REGISTER).entries).toHaveLength(DOTS);
+    flood.run(1_000);
+    for (const step of [begin, list, complete]) step();
+    expect(flood.a.replica.engine.read(REGISTER).entries).toEqual([]);
   });
 });
 
