@@ -107,8 +107,13 @@ export function checkScopes({ peer }: Link, scopes: Clock): void {
 /** Call before applying a leaf's records. Throws `ClockTooLarge` if they would create too much causal context. */
 export function checkCausalContext(engine: Engine, { peer }: Link, records: readonly SentRecord[]): void {
   const causalContext = peer.ahead.clone();
+  // Thousands of rows may refer to one shared context by its number.
+  const added = new Set<number>();
   for (const record of records) {
-    const stored = engine.causalContextOf(engine.read(record.path), record.path);
+    const row = engine.read(record.path);
+    const number = typeof row.causalContext === 'number' ? row.causalContext : null;
+    const stored = number !== null && added.has(number) ? null : engine.causalContextOf(row, record.path);
+    if (number !== null) added.add(number);
     for (const part of [record.causalContext, record.causes, stored]) if (part) causalContext.addAll(part);
   }
   causalContext.removeAll(engine.clock);

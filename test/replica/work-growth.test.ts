@@ -78,6 +78,17 @@ const SCENARIOS: Record<string, (count: number) => void> = {
     flood.run(20_000);
     expect(flood.a.replica.engine.tombstones(count)).toHaveLength(count);
   },
+  'records that share a causal context of as many actors'(count) {
+    const flood = new Flood();
+    flood.world.cut(flood.link);
+    const unsent = clockOf(times(count, (i) => live(2 + i, 1)));
+    for (const actor of [0, 1])
+      flood.send(
+        times(count, (i) => record(registerAt(`${i}`), [live(actor, i + 1)])),
+        unsent,
+      );
+    expect(flood.a.replica.engine.read(registerAt('0')).entries).toHaveLength(2);
+  },
   'resets of one counter': (count) =>
     sendAndRest(
       COUNTER,
