@@ -24,7 +24,7 @@ export async function invitedToken(name: string, join: readonly string[] = []): 
   if (answer === null) return undefined;
   history.replaceState(null, '', location.href.replace(part, ''));
   if ('token' in answer) localStorage.setItem(placeOf(name), answer.token);
-  else if (keptToken(name) === undefined) throw new HearsayError(answer.error.code, answer.error.message);
+  else if (keptToken(name) === undefined) throw new HearsayError(answer.code, answer.detail);
   return 'token' in answer ? answer.token : undefined;
 }
 
@@ -37,7 +37,7 @@ function storageOfPage(): Storage | undefined {
   }
 }
 
-type Answer = { readonly token: string } | { readonly error: { readonly code: string; readonly message: string } };
+type Answer = { readonly token: string } | { readonly code: string; readonly detail: string };
 
 /** Returns the path prefix of the node that serves the page, taken from `join`. */
 function prefixOf(join: readonly string[]): string {
