@@ -24,7 +24,10 @@ const VALID_MS = 24 * 60 * 60 * 1_000;
 /** The most open invitations. Above it, the oldest is dropped. Every attempt is compared with all of them. */
 const INVITATIONS_MAX = 100;
 
-/** Failed attempts allowed per address within `TRIES_MS`. That is enough for typos and useless for guessing. */
+/**
+ * After this many wrong codes from an address within `TRIES_MS`, further ones get `TooManyTries`. A valid code still
+ * works, because all clients behind a proxy share one address. The 144 bits of a code are what prevents guessing.
+ */
 const TRIES_MAX = 10;
 const TRIES_MS = 60_000;
 /** The most addresses tracked for the rate limit, at about 100 bytes each. */
@@ -62,20 +65,14 @@ export class Invitations {
    */
   use(code: string, from: string): () => void {
     const nowMs = this.#now();
-    const tries = this.#triesOf(from, nowMs);
-    if (tries.count >= TRIES_MAX) {
-      throw new HearsayError(
-        'TooManyTries',
-        'Too many wrong invitation codes from this address. Try again in a minute.',
-      );
-    }
     const digest = digestOf(code);
     // Compare with all codes, so that timing does not reveal which one matched.
     const [used] = this.#open.filter((each) => timingSafeEqual(each.digest, digest));
     if (used === undefined || used.expiresMs <= nowMs) {
+      const tries = this.#triesOf(from, nowMs);
       this.#countTry(from, tries);
       throw new HearsayError(
-        'InvitationRefused',
+        tries.count > TRIES_MAX ? 'TooManyTries' : 'InvitationRefused',
         'The invitation is invalid, used or expired. Each works once, within a day. Get a new one with "hearsay invite --app".',
       );
     }

@@ -55,16 +55,17 @@ describe('an invitation', () => {
     for (const code of codes.slice(1)) invitations.use(code, 'a');
   });
 
-  test('is not taken from an address with ten wrong tries within a minute, and from all others it is', () => {
+  test('works after ten wrong codes from its address, which all clients behind a proxy share', () => {
     let nowMs = 1e12;
     const invitations = new Invitations(() => nowMs);
-    const codes = [invitations.create().code, invitations.create().code] as const;
+    const { code } = invitations.create();
     for (let i = 0; i < 10; i++) expectCode(() => invitations.use('hi1_guess', 'a'), 'InvitationRefused');
     expectCode(() => invitations.use('hi1_guess', 'a'), 'TooManyTries');
-    expectCode(() => invitations.use(codes[0], 'a'), 'TooManyTries');
-    invitations.use(codes[0], 'b');
+    invitations.use(code, 'a');
+    expectCode(() => invitations.use(code, 'a'), 'TooManyTries');
+    expectCode(() => invitations.use(code, 'b'), 'InvitationRefused');
     nowMs += 60_000;
-    invitations.use(codes[1], 'a');
+    expectCode(() => invitations.use(code, 'a'), 'InvitationRefused');
   });
 });
 
@@ -139,13 +140,14 @@ describe('a node that serves an app', () => {
     expect((await post('/v1/invitations', {}, { origin: 'https://evil.example' })).json.code).toBe('ForeignPage');
   });
 
-  test('answers guesses with a refusal, and soon with none at all', async () => {
+  test('tells a client that keeps guessing to wait, and still accepts a valid code', async () => {
     const codes = new Set<string>();
     // Those of the tests before count as well: they come from one address.
     for (let i = 0; i < 11; i++) codes.add((await redeem({ code: `hi1_${i}` })).json.code as string);
     expect([...codes]).toEqual(['InvitationRefused', 'TooManyTries']);
-    const { status, headers } = await redeem({ code: store.createInvitation().code });
+    const { status, headers } = await redeem({ code: 'hi1_guess' });
     expect([status, headers['retry-after']]).toEqual([429, '60']);
+    expect((await redeem({ code: store.createInvitation().code })).status).toBe(200);
   });
 });
 
