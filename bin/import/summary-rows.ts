@@ -1,20 +1,23 @@
 /**
  * Finds the rows of a spreadsheet that are not data: totals, and headers that a report or `cat` has repeated.
  *
- * A word such as "Total" may also be data, so a totals row needs a second sign: it has gaps, it is the last row, or one of its
- * numbers is the sum of the rows above it. A longer label, such as "North Total", needs the sum.
+ * A word such as "Total" may also be data, so a totals row needs a second sign: it has gaps, it is the last row and has a
+ * number, or one of its numbers is the sum of the rows above it. A longer label, such as "North Total", needs the sum.
  */
 import type { CsvRecord } from './layout.ts';
 
 const WORD =
-  '(?:(?:grand |sub-? ?|sous-)?tota(?:l|ls|le|lt|al)(?: g[eé]n[eé]ral)?|sum|suma|somme|(?:zwischen|gesamt)?summe|gesamt|(?:gesamt|teil)?ergebnis|average|итого|合計|合计)';
-const LABEL = new RegExp(`^${WORD}\\s*(?:\\(.*\\)\\s*)?:?$`, 'i');
+  '(?:(?:grand |sub-? ?|sous-)?tota(?:l|ls|le|lt|al)(?: g[eé]n[eé]ral)?|sum|suma|somme|(?:zwischen|gesamt)?summe|gesamt|(?:gesamt|teil)?ergebnis|итого|合計|合计)';
+const SUFFIX = '\\s*(?:\\(.*\\)\\s*)?:?$';
+const LABEL = new RegExp(`^${WORD}${SUFFIX}`, 'i');
+/** A sum is no sign of such a row, and the word is a common rating. */
+const AVERAGE = new RegExp(`^average${SUFFIX}`, 'i');
 const LONGER_LABEL = new RegExp(`^${WORD}[\\s:]|\\s${WORD}:?$`, 'i');
 const LABEL_LENGTH_MAX = 80;
 
 /** Returns the totals rows. `columnCount` is the number of named columns, and the column `keyAt` is never summed. */
 export function totalsRows(records: readonly CsvRecord[], columnCount: number, keyAt: number): CsvRecord[] {
-  const isLabel = (cell: string): boolean => cell.length <= LABEL_LENGTH_MAX && LABEL.test(cell);
+  const isLabel = (cell: string, label = LABEL): boolean => cell.length <= LABEL_LENGTH_MAX && label.test(cell);
   const found: CsvRecord[] = [];
   const all = new Sums();
   let group = new Sums();
@@ -24,9 +27,10 @@ export function totalsRows(records: readonly CsvRecord[], columnCount: number, k
     const amounts = record.cells.map((cell, at) => (at === keyAt ? 0 : amountOf(cell)));
     const hasGaps = filled.length < columnCount;
     const isSum = (): boolean => [group, all].some((sums) => sums.rowCount > (hasGaps ? 0 : 1) && sums.has(amounts));
+    const isLastWithNumber = record === records.at(-1) && filled.some((cell) => /\d/.test(cell));
     const isTotals =
-      (isLabel(first) && (hasGaps || record === records.at(-1))) ||
-      ((filled.some(isLabel) || (first.length <= LABEL_LENGTH_MAX && LONGER_LABEL.test(first))) && isSum());
+      ((isLabel(first) || isLabel(first, AVERAGE)) && (hasGaps || isLastWithNumber)) ||
+      ((filled.some((cell) => isLabel(cell)) || isLabel(first, LONGER_LABEL)) && isSum());
     if (isTotals) {
       found.push(record);
       group = new Sums();

@@ -104,6 +104,10 @@ describe('CSV', () => {
   test.each([
     'id,title\n1,Alien\n2,Heat\n3,Total\n',
     'key,en\nid,ID\ntotal,Total\nen,English\n',
+    'key,en\ncart,Cart\npay,Pay\ntotal,Total\n',
+    'id,rating,rooms\n1,Good,1\n2,Poor,1\n3,Average,2\n',
+    'id,level,year,note\n1,High,2024,\n2,Average,2024,\n3,Low,2024,late\n',
+    'id,year,note\nTop Gun,1986,\nAbove Average,1986,\nHeat,1995,long\n',
     'id,year\nAlien,1979\nHeat,1995\nTotal Recall,1990\n',
     'Sales\n2023,2024,id\n1,2,a\n3,4,b\n5,6,c\n',
     ',Staff,\n,id,name\n,1,Ann\n,2,Bob\n,3,Cem\n',
@@ -126,6 +130,7 @@ describe('CSV', () => {
     [Buffer.from('id\n\u00c8\u00e2\u00e0\u00ed\n', 'latin1'), /Line 2 .*--encoding/, { encoding: 'windows-1251' }],
     ['id,a,b\n1,x,2\nTotal,,2\n', /Line 3 could be a row of totals.*--totals/, { lastRow: 'skip' }],
     ['id,a\n1,10\n2,20\nTotal,30\n', /Line 4 could be a row of totals/, { lastRow: 'keep' }],
+    ['id,a\n1,10\n2,20\nAverage,15\n', /Line 4 could be a row of totals/, { totals: 'skip' }],
     ['id,a,b\n1,x,2\nSubtotal:,,2\n2,y,3\n', /Line 3 could be a row of totals/, { totals: 'keep' }],
     ['id,a,b\n1,x,2\n2,y,3\n3,TOTAL,5\n', /Line 4 could be a row of totals/, { totals: 'skip' }],
     [',name,country\n0,Budi,ID\n1,Ann,US\n', /Line 2 has a value in column 1, which has no name on line 1/],
