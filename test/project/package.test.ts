@@ -114,7 +114,6 @@ describe('the package', () => {
     expect(succeeded, all).toBe(true);
   });
 
-  // It takes half a minute. CI compiles a consumer of the installed package instead.
   test('has types that resolve for every ESM consumer (are the types wrong?)', async () => {
     const options = ['--profile', 'esm-only', '--no-definitely-typed', '--no-emoji', '--no-color', '--format', 'ascii'];
     const { succeeded, all } = await run(repository, tool('attw'), [packed.file, ...options]);
