@@ -49,6 +49,8 @@ export interface ApiOptions extends Partial<Pick<Context, 'leave' | 'metrics' | 
   readonly authority?: Authority | undefined;
   /** Origins of web pages that may call the API, such as `https://app.example`. Default: none. */
   readonly cors?: readonly string[] | undefined;
+  /** The origins of the node's advertised addresses. Default: none. */
+  readonly ownOrigins?: readonly string[] | undefined;
   /** Serves GET and HEAD at every path outside the API. By default, nothing is served there. */
   readonly files?: Files | undefined;
   /** Loads the files of the web console. By default, there is no console. */
@@ -126,7 +128,7 @@ export function createApi(store: ApiStore, options: ApiOptions = {}): Api {
     store,
     spaces: options.spaces ?? (() => spacesOfMember(store)),
     hasRules: options.hasRules === true,
-    admission: { authority, origins: cors },
+    admission: { authority, origins: cors, ownOrigins: options.ownOrigins },
     spans,
     isRemoved: options.isRemoved,
     leave: options.leave,

@@ -33,6 +33,8 @@ export interface Admission {
   readonly authority: Authority | null;
   /** Page origins that may call the API with a token, in addition to the node's own. */
   readonly origins: readonly string[];
+  /** The origins of the node's advertised addresses. A page there that has a token counts as the node's own. */
+  readonly ownOrigins?: readonly string[] | undefined;
 }
 
 /** The caller with full permissions, such as the process that holds the store. */
@@ -44,12 +46,14 @@ export const OWNER: Caller = { mode: 'admin', prefixes: null, token: null };
  */
 export function callerOf(
   request: IncomingMessage,
-  { authority, origins }: Admission,
+  { authority, origins, ownOrigins = [] }: Admission,
   bearer = bearerOf(request),
 ): Caller {
-  const isPermitted = origins.includes(originOf(request) ?? '');
-  // Behind a proxy that terminates TLS or rewrites Host, only the browser knows that the page is the node's own.
-  const isOwnPage = bearer !== undefined && request.headers['sec-fetch-site'] === 'same-origin';
+  const origin = originOf(request) ?? '';
+  const isPermitted = origins.includes(origin);
+  // A proxy may rewrite Host. The browser then says that the page is the node's own, but not in every WebSocket request.
+  const isOwnPage =
+    bearer !== undefined && (request.headers['sec-fetch-site'] === 'same-origin' || ownOrigins.includes(origin));
   if (!isPermitted && !isOwnPage && isForeignPage(request, bearer !== undefined)) {
     throw new HearsayError('ForeignPage', 'The API rejects web pages from other sites. Allow the origin with --cors.');
   }

@@ -22,6 +22,10 @@ const WITHOUT_KEY =
 const NO_UPGRADE =
   'a WebSocket request arrived without its upgrade; a proxy must use HTTP/1.1 and forward Upgrade and Connection';
 
+/** A proxy may rewrite `Host`. A page at one of the node's advertised addresses is still its own. */
+export const ownOriginsOf = (addresses: Config['addresses']): string[] =>
+  (addresses ?? []).map((address) => new URL(address).origin.replace(/^ws/, 'http'));
+
 export class PageAdmission {
   readonly #pages: Pages;
   readonly #logger: Logger;
@@ -29,9 +33,7 @@ export class PageAdmission {
   readonly #limits = new Map<string, RateLimit>();
 
   constructor({ key, addresses, logger }: Config, cors: readonly string[]) {
-    // A proxy may rewrite `Host`. A page at one of the node's advertised addresses is still its own.
-    const own = (addresses ?? []).map((address) => new URL(address).origin.replace(/^ws/, 'http'));
-    this.#pages = { origins: [...cors, ...own], hasKey: key !== null };
+    this.#pages = { origins: [...cors, ...ownOriginsOf(addresses)], hasKey: key !== null };
     this.#logger = logger;
   }
 

@@ -22,7 +22,7 @@ import { openFilesMax } from '../system/open-files.ts';
 import { attachSyncServer } from '../transport/ws.ts';
 import type { Config, ListenConfig } from '../node/options.ts';
 import { UserTokens } from '../node/user-tokens.ts';
-import { PageAdmission } from './page-admission.ts';
+import { ownOriginsOf, PageAdmission } from './page-admission.ts';
 import type { Served, ServingParts } from './platform.ts';
 import type { Connection } from '../transport/contract.ts';
 
@@ -58,6 +58,7 @@ export async function serve(
     spans: node.spans,
     metrics,
     cors,
+    ownOrigins: ownOriginsOf(config.addresses),
     files: dir === null ? undefined : await filesIn(dir, key !== null, () => consolePort),
     loadConsole: () => (consoleFiles ??= loadConsole(key !== null)),
     authority: key === null ? undefined : { key, isRevoked: (_, token) => isRevoked(engine, token) },

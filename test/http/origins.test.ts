@@ -78,6 +78,24 @@ describe('a node with an advertised address', () => {
         expect(await synced(store, { origin })).toBe(FORBIDDEN);
     }
   });
+
+  test('lets pages from there watch under any Host, but only with a token', async () => {
+    await using store = await open({ storage: 'memory', key: generateKey(), addresses, listen: { port: 0 } });
+    const bearer = `hearsay.bearer.${await store.createToken({ name: 'page', mode: 'read' })}`;
+    const statusOf = (origin: string, ...protocols: string[]): Promise<number | undefined> => {
+      const url = `ws://127.0.0.1:${portOf(store)}/v1/watch`;
+      const socket = new WebSocket(url, ['hearsay.watch.1', ...protocols], { origin });
+      return new Promise<number | undefined>((resolve) => {
+        socket.on('error', () => {});
+        socket.on('open', () => resolve(101));
+        socket.on('unexpected-response', (_, { statusCode }) => resolve(statusCode));
+      }).finally(() => socket.terminate());
+    };
+    expect(await statusOf('https://kv.test', bearer)).toBe(101);
+    expect(await statusOf('https://kv.test', `${bearer}x`)).toBe(401);
+    expect(await statusOf('https://kv.test')).toBe(403);
+    expect(await statusOf('http://kv.test', bearer)).toBe(403);
+  });
 });
 
 test('the log names a refused origin, and a flood of refusals adds only a few short lines', async () => {
