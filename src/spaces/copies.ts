@@ -81,9 +81,7 @@ export class Copies {
     const { context, directory } = this.#parts;
     const row = directory.get(name);
     if (row?.isDeleted === true) throw spaceDeleted(name);
-    const { loadedMax } = context.limits;
-    const isReserved = reason !== 'opened' && this.#recent.size < Math.floor(REPLICATION_SHARE * loadedMax);
-    if (this.#loaded.size >= loadedMax && !isReserved) this.#makeRoom();
+    if (!this.#hasRoom(reason, 0)) this.#makeRoom(reason);
     const copy = new Copy(this.#parts, name, row);
     this.#loaded.set(name, copy);
     this.#recent.add(copy);
@@ -117,7 +115,7 @@ export class Copies {
     this.#holdCount--;
   }
 
-  /** Transfers take at most half of the room. Two members that fetch from each other could otherwise refuse each other. */
+  /** Transfers take at most half of the room. */
   get mayHold(): boolean {
     return 2 * this.#holdCount < this.#parts.context.limits.loadedMax;
   }
@@ -130,13 +128,22 @@ export class Copies {
     return { code, message };
   }
 
-  #makeRoom(): void {
+  /** Whether one more copy fits, if `ignoredCount` of the unpinned ones do not count. */
+  #hasRoom(reason: LoadReason, ignoredCount: number): boolean {
+    const { loadedMax } = this.#parts.context.limits;
+    if (this.#loaded.size - ignoredCount < loadedMax) return true;
+    return reason !== 'opened' && this.#recent.size - ignoredCount < Math.floor(REPLICATION_SHARE * loadedMax);
+  }
+
+  #makeRoom(reason: LoadReason): void {
     for (let tries = 0; tries < Math.min(EVICTION_TRIES, this.#recent.size); tries++) {
       const copy = this.#recent.values().next().value as Copy;
       if (copy.isSpare && copy.holdCount === 0) return this.#unload(copy, null);
       this.#recent.delete(copy);
       this.#recent.add(copy);
     }
+    // This member's own transfers never cause a refusal. Two members that fetch from each other would wait forever.
+    if (reason === 'peer' && this.#hasRoom(reason, this.#holdCount)) return;
     const limit = this.#parts.context.limits.loadedMax;
     throw new HearsayError('Overloaded', `${limit} spaces are in use on this member. Close some, or raise the limit.`, {
       limit,
