@@ -21,6 +21,7 @@ export interface Write extends Dot {
   readonly label: string;
   readonly path: Path;
   readonly isRemoval: boolean;
+  isByLeaf: boolean;
   /** What an addition adds to its counter. */
   readonly amount: bigint;
   /** The values that it removes, or the additions that it resets. */
@@ -76,6 +77,7 @@ export class Ledger {
       label: `${this.space} ${keyOf(dot)}`,
       path,
       isRemoval,
+      isByLeaf: false,
       amount: isCounter && !isRemoval ? counterValue(after) - counterValue(before) : 0n,
       replaces: [...this.writes, ...earlier].filter((write) => write.path === path && isSeen(write)),
       promisedCount: 0,
@@ -112,7 +114,7 @@ export class Ledger {
    * lacks that removal. The leaf that made the write then has no record to send for it.
    */
   isVoid(write: Write, clock: Clock): boolean {
-    if (write.lostCount === 0) return false;
+    if (!write.isByLeaf || write.lostCount === 0) return false;
     const later = this.writes.slice(this.writes.indexOf(write) + 1);
     return later.some((each) => each.path === write.path && each.isRemoval && each.lostCount > 0 && !isIn(clock, each));
   }

@@ -105,6 +105,8 @@ function problemOfCopies(world: World, { space, deletion, hasLostDeletion, write
   if (deletion === 'confirmed' && !hasLostDeletion) return `${space} was deleted, but is back.`;
   for (const leaf of world.leaves) {
     if (leaf.space !== space || !leaf.isOnline) continue;
+    // The contents are checked in its replica, and the ledger learns of a write only when it is committed.
+    if (leaf.copy.isDirty) return `${leaf.machine.name} has changes that are not committed.`;
     const [ofLeaf, ofOwner] = [leaf.machine.disk.clockOf(null), machine.disk.clockOf(space)];
     // A leaf passes on only its own events, so it may keep some that a member has lost. While it is parked, its clock may
     // lack the node records of other leaves, so only writes are compared.
