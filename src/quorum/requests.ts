@@ -34,6 +34,7 @@ import { Clock } from '../../crdts/clock.ts';
 import type { Dot } from '../../crdts/dot.ts';
 import { HearsayError } from '../../crdts/error.ts';
 import { keyRange } from '../../crdts/path.ts';
+import type { SentRecord } from '../../crdts/record.ts';
 import { bytesOf } from '../sync/answers.ts';
 import { admit, type Breaker, CLOSED, failed } from './breaker.ts';
 import type { Level } from './levels.ts';
@@ -80,6 +81,10 @@ interface PendingRead extends Pending {
   readonly range: PathRange;
   /** The members that were asked, each with its link's `refused` value (the last rejected message) at that time. */
   readonly asked: Map<string, number>;
+  /** The members that were asked before a record arrived that may be outdated. See `taken`. */
+  readonly overtaken: Set<string>;
+  /** Per member: `#aliveCount` when it was last asked. */
+  readonly aliveCounts: Map<string, number>;
   hedgeMs: number;
   /** A clock that this replica must also contain, or null. */
   readonly clock: Clock | null;
@@ -111,6 +116,8 @@ export class Requests {
   readonly #breakers = new Map<string, Breaker>();
   #last = 0;
   #durable = 0;
+  /** The lists of live dots that answers have brought. */
+  #aliveCount = 0;
   /** True if the members are known for every pending request. */
   #isCounted = true;
   #nextMs = Number.POSITIVE_INFINITY;
@@ -166,7 +173,16 @@ export class Requests {
   ): RequestId {
     const hedgeMs = now.monoMs + this.#hedgeDelayMs;
     const begun = this.#begin(copies, clock === null ? 'read' : 'session', deadlineMs);
-    const pending: PendingRead = { ...begun, range, asked: new Map(), hedgeMs, clock, batch: null };
+    const pending: PendingRead = {
+      ...begun,
+      range,
+      asked: new Map(),
+      overtaken: new Set(),
+      aliveCounts: new Map(),
+      hedgeMs,
+      clock,
+      batch: null,
+    };
     this.#reads.set(pending.id, pending);
     this.#nextMs = Math.min(this.#nextMs, hedgeMs);
     this.#beginRead(pending, now, durable);
@@ -178,7 +194,7 @@ export class Requests {
     this.#enroll(pending);
     this.#acknowledgeOwnRead(pending);
     this.#fillUp(pending, now);
-    this.#settleRead(pending, durable);
+    this.#settleRead(pending, durable, now);
   }
 
   /**
@@ -288,7 +304,7 @@ export class Requests {
    * Called when a member has sent everything that it has in the range. ⚑ refused-since: any record rejected since the
    * member was asked may belong to the range, so the member is then asked again.
    */
-  fetched({ info, refused }: Link, request: RequestId, durable: number): void {
+  fetched({ info, refused }: Link, request: RequestId, durable: number, now: Now): void {
     const pending = this.#reads.get(request);
     const node = info?.node ?? '';
     const before = pending?.asked.get(node);
@@ -300,7 +316,27 @@ export class Requests {
     }
     pending.missing.delete(node);
     pending.acknowledged.add(node);
-    this.#settleRead(pending, durable);
+    this.#settleRead(pending, durable, now);
+  }
+
+  /** Called when an answer lists live dots, because this replica lacks deletes whose tombstones are dropped. */
+  aliveListed(): void {
+    this.#aliveCount++;
+  }
+
+  /**
+   * Called after records from a link are applied.
+   * ⚑ late-record: an answer with a list of live dots removes only the values that were here when it was asked for. In
+   * a space, a member that does not serve may send another deleted value meanwhile. The members are then asked again.
+   */
+  taken({ info }: Link, records: readonly SentRecord[]): void {
+    const { space } = this.#core;
+    const source = info?.node ?? '';
+    if (this.#reads.size === 0 || !space || space.isTrusted(source) || space.isOneOfAll()) return;
+    for (const { range, asked, acknowledged, overtaken } of this.#reads.values()) {
+      if (!records.some(({ path }) => path >= range.start && path < range.end)) continue;
+      for (const node of [...asked.keys(), ...acknowledged]) if (node !== source) overtaken.add(node);
+    }
   }
 
   /** Called when a link to a member becomes ready, so that pending reads can ask it. */
@@ -331,7 +367,7 @@ export class Requests {
     }
     for (const pending of this.#reads.values()) {
       this.#acknowledgeOwnRead(pending);
-      this.#settleRead(pending, durable);
+      this.#settleRead(pending, durable, now);
     }
     for (const pending of this.#clocks.values()) this.#settleClock(pending, durable);
   }
@@ -355,13 +391,30 @@ export class Requests {
       else candidates.push(link);
     }
     for (const link of this.#admitted(candidates, count, now)) {
-      pending.asked.set((link.info as NonNullable<Link['info']>).node, link.refused);
+      const { node } = link.info as NonNullable<Link['info']>;
+      pending.asked.set(node, link.refused);
+      pending.overtaken.delete(node);
+      pending.aliveCounts.set(node, this.#aliveCount);
       const start = bytesOf(pending.range.start);
       const end = bytesOf(pending.range.end);
       const told = link.takeUnadvertised(now.monoMs);
       const { shard } = this.#core.engine;
       link.say({ type: 'fetch', shard, told, request: pending.id, start, end }, this.#core.batch());
       this.#core.count('read: member asked');
+    }
+  }
+
+  /** Discards the answers of the overtaken members. A member whose answer is on its way is asked again after it. */
+  #askAgain(pending: PendingRead, now: Now): void {
+    for (const node of pending.overtaken) {
+      const mayHaveListed = (pending.aliveCounts.get(node) ?? this.#aliveCount) < this.#aliveCount;
+      if (!mayHaveListed || !pending.acknowledged.delete(node)) continue;
+      pending.asked.delete(node);
+      pending.missing.add(node);
+      pending.batch = null;
+      // A read that had its answers has no hedging timer.
+      this.#nextMs = Math.min(this.#nextMs, pending.hedgeMs);
+      this.#fillUp(pending, now);
     }
   }
 
@@ -395,7 +448,8 @@ export class Requests {
     this.#tell(pending, isReached);
   }
 
-  #settleRead(pending: PendingRead, durable: number): void {
+  #settleRead(pending: PendingRead, durable: number, now: Now): void {
+    this.#askAgain(pending, now);
     const isReached = isReachedBy(pending);
     if (isReached === undefined) return;
     if (!isReached) {

@@ -78,9 +78,11 @@ function handle(parts: Components, peer: Peer, message: Message, number: number,
     case 'alive':
       if (message.gone !== undefined) checkIsMember(link);
       return takeData(parts, peer, message, number);
+    case 'alive-range':
+      parts.requests.aliveListed();
+      return takeData(parts, peer, message, number);
     case 'records':
     case 'begin':
-    case 'alive-range':
     case 'complete':
       return takeData(parts, peer, message, number);
     case 'ack':
@@ -107,7 +109,7 @@ function handle(parts: Components, peer: Peer, message: Message, number: number,
       if (link.info?.role !== 'member') return;
       if (message.request === TABLE_REQUEST) return parts.roster.answered(link);
       parts.roleHooks.handle(peer, message, now);
-      return parts.requests.fetched(link, message.request, parts.batches.durable);
+      return parts.requests.fetched(link, message.request, parts.batches.durable, now);
     case 'ask-stable':
     case 'buckets':
     case 'linked':

@@ -192,6 +192,7 @@ export class Events implements ComponentEvents {
     }
     links.forward(core, records, link, now.monoMs);
     roleHooks.joined(link, records);
+    this.#parts.requests.taken(link, records);
     if (latest === 0 || writing.observe(latest)) return;
     core.count('timestamps too far ahead');
     roleHooks.wallClock?.noteFutureWrite(wallMsOf(latest), now);

@@ -93,6 +93,7 @@ export const SPACES_MUTANTS: readonly SpacesMutant[] = [
     'core.space?.postponesRound(this.#link.info?.node)',
     'false',
   ]),
+  mutant('late-record', 'late-record', 'Stale', ['quorum/requests', 'overtaken.add(node)', 'null']),
   mutant(
     'floors-travel',
     'sleeping-leaf',
@@ -139,7 +140,7 @@ export async function loadMutants(): Promise<(mutant?: SpacesMutant) => typeof s
       {
         name: 'mutants',
         setup: (bundler) =>
-          bundler.onLoad({ filter: /(spaces|replica|sync).[a-z-]+\.ts$/ }, ({ path }) => {
+          bundler.onLoad({ filter: /(spaces|replica|sync|quorum).[a-z-]+\.ts$/ }, ({ path }) => {
             const contents = sources.get(path);
             return contents === undefined ? undefined : { contents, loader: 'ts' };
           }),

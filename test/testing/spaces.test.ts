@@ -58,6 +58,14 @@ test.each(['lost-deletion', 'lost-removal'])(
   },
 );
 
+test('two members that are short of room fetch from each other', { timeout }, async () => {
+  await passing('crossed-fetches', runs(4));
+});
+
+test('the cluster is not at rest while a leaf has a write that is not committed', { timeout }, async () => {
+  await passing('last-removal', 1);
+});
+
 test('a seed gives the same run each time', async () => {
   expect(await passing('hints', 1)).toEqual(await passing('hints', 1));
 });

@@ -406,6 +406,77 @@ async function readingGuest(world: World): Promise<void> {
   for (const { release } of opened) release();
 }
 
+/** late-record: a newcomer gets a deleted value from a guest while the holder's answer to its read is on its way. */
+async function lateRecord(world: World): Promise<void> {
+  const [a, guest, x] = await begin(world, 1, 3);
+  const [atA, atGuest] = [open(a), open(guest)];
+  await isWritten(world, a, set, 'quorum');
+  await world.sleep(2 * STEP_MS);
+  world.partition([]);
+  await isWritten(world, a, remove, 'quorum');
+  await hasNoTombstone(world, atA);
+  x.hear(a);
+  await becomes(world, x, 'pending');
+  const atX = open(x);
+  const { engine } = atX.copy.replica;
+  const { actor, n } = world.ledgerOf(SPACE).writes[0] as Write;
+  const read = world.read(x, SPACE);
+  world.partition([[a, x]]);
+  await must(
+    'the clocks are compared',
+    world.until(() => !engine.watermarks.isEmpty, 2_000, 0.05),
+  );
+  world.partition(
+    [
+      [a, x],
+      [guest, x],
+    ],
+    false,
+  );
+  world.network.stall(a.machine, x.machine);
+  await must(
+    'the guest sends the value',
+    world.until(() => engine.clock.has(actor, n), 3 * STEP_MS),
+  );
+  world.network.heal();
+  await must('the read succeeds', read);
+  for (const { release } of [atA, atGuest, atX]) release();
+}
+
+/** Two holders fetch different spaces from each other, and their own transfers fill the room that users leave. */
+async function crossedFetches(world: World): Promise<void> {
+  world.limits = { ...world.limits, loadedMax: world.random.pick([2, 3, 8]) };
+  const [a, b] = await begin(world, 2, 2);
+  world.partition([]);
+  for (const member of [a, b])
+    for (let i = 0; i < 4; i++) {
+      await must('a write is accepted', world.write(member, `${member.name} ${i}`, set));
+      await world.sleep(10);
+    }
+  await world.sleep(2 * world.limits.idleMs);
+  const opened = [a, b].flatMap((member) =>
+    Array.from({ length: world.limits.loadedMax - 1 }, (_, i) => member.open(`open ${i}`)),
+  );
+  await must('the spaces are open', !opened.includes(null));
+  world.network.heal();
+  await settle(world);
+  for (const each of opened) each?.release();
+}
+
+/** The faults end while a leaf's removal is not committed. After a rollback, nothing waits for its tombstone. */
+async function lastRemoval(world: World): Promise<void> {
+  const [a] = await begin(world, 1, 1);
+  const backup = a.machine.disk.backup();
+  await isWritten(world, a, set, 'quorum');
+  world.rollBack(a, backup);
+  a.start();
+  const leaf = world.addLeaf(SPACE);
+  await world.sleep(2 * STEP_MS);
+  leaf.copy.write(set);
+  await world.sleep(2 * STEP_MS);
+  leaf.copy.write(remove);
+}
+
 /** The only member that knew of a leaver's release is rolled back. The slot moves on once the leaver is removed. */
 async function forgottenLeaver(world: World): Promise<void> {
   const [a, b] = await begin(world, 1, 2, 2);
@@ -514,6 +585,9 @@ const SCRIPTS = {
   'lost-removal': lostRemoval,
   'restored-part': restoredPart,
   'restored-owner': restoredOwner,
+  'late-record': lateRecord,
+  'crossed-fetches': crossedFetches,
+  'last-removal': lastRemoval,
 };
 
 export const SCENARIOS: Readonly<Record<string, (world: World) => Promise<void>>> = Object.fromEntries(
