@@ -18,6 +18,15 @@ export interface Line {
   readonly operator: string | undefined;
 }
 
+/** A word with control characters, as a suggested command quotes it (`shellWord`): `$'a\012b'`. */
+const OCTAL_QUOTED = /^\$'([^'\\]*(?:\\[0-3][0-7]{2}[^'\\]*)+)'/;
+
+const unescapeOctal = (text: string): string =>
+  text.replace(/(?:\\[0-7]{3})+/g, (run) => {
+    const digits = run.split('\\').slice(1);
+    return Buffer.from(digits.map((each) => Number.parseInt(each, 8))).toString();
+  });
+
 export function parseLine(text: string): Line {
   const words: string[] = [];
   let word = '';
@@ -40,7 +49,11 @@ export function parseLine(text: string): Line {
       continue;
     }
     lastStart ??= at;
-    if (isBackslash && next === '') isEscaping = true;
+    const octal = quote === '' && char === '$' ? OCTAL_QUOTED.exec(text.slice(at)) : null;
+    if (octal !== null) {
+      word += unescapeOctal(octal[1] as string);
+      at += octal[0].length - 1;
+    } else if (isBackslash && next === '') isEscaping = true;
     else if (isBackslash && (quote === '' || '"\\$`'.includes(next))) word += text.charAt(++at);
     else if (char === quote) quote = '';
     else if (quote === '' && (char === '"' || char === "'")) quote = char;

@@ -4,6 +4,7 @@ import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { asciiJson, harmless, harmlessJson, jsonText } from '../../bin/controls.ts';
 import { shellWord } from '../../bin/format.ts';
+import { parseLine } from '../../bin/shell/words.ts';
 import { run } from '../support/cli-process.ts';
 import { afterEachTidy, openStore } from '../support/stores.ts';
 import { hasTool } from '../support/tools.ts';
@@ -36,12 +37,13 @@ test('JSON is the same value without them', () => {
   );
 });
 
-test.skipIf(!hasTool('bash'))('a word in a suggested command stays on one line, and a shell reads it back', () => {
+test.skipIf(!hasTool('bash'))('a word in a suggested command stays on one line, and shells read it back', () => {
   const words = [...fc.sample(texts, 200), EVIL, "$(exit 1)`exit 1`'\n"];
   const command = `printf '%s\\0' ${words.map(shellWord).join(' ')}`;
   expect(command).not.toMatch(/[\n\u2028]/);
   expect(command).not.toMatch(STEERING);
   expect(execFileSync('bash', ['-c', command], { encoding: 'utf8' }).split('\0').slice(0, -1)).toEqual(words);
+  expect(parseLine(command).words.slice(2)).toEqual(words);
 });
 
 test('a line break in a name starts no line in listings, errors or hints', async () => {

@@ -6,7 +6,7 @@ import { WAIT_MS } from '../../src/live/cause-wait.ts';
 import { FIRST_DATA_MS, hostOf, Source, sourceOf } from '../../src/live/source.ts';
 import { openLmdb } from '../../src/storage/lmdb/lmdb.ts';
 import { FaultStorage } from '../support/fault-storage.ts';
-import { afterEachTidy, openStore, temporaryDir, until } from '../support/stores.ts';
+import { afterEachTidy, openStore, QUICK, temporaryDir, until } from '../support/stores.ts';
 import { startValve, stepsOf, type Valve, viewOf, writeWithGap } from '../support/valve.ts';
 
 afterEachTidy();
@@ -16,13 +16,14 @@ const openMember = (): Promise<Store> => openStore({ storage: 'memory', listen: 
 
 async function pair(
   options: OpenOptions = { storage: 'memory' },
+  timing: OpenOptions = {},
 ): Promise<{ member: Store; leaf: Store; valve: Valve }> {
-  const member = await openMember();
+  const member = await openStore({ storage: 'memory', listen: { port: 0 }, ...timing });
   await member.batch(() => {
     for (const key of ['a', 'b', 'gone']) member.register(key).set('old');
   });
   const valve = await startValve(member);
-  const leaf = await openStore({ role: 'leaf', join: [valve.url], ...options });
+  const leaf = await openStore({ role: 'leaf', join: [valve.url], ...timing, ...options });
   await leaf.synced();
   await until(() => sourceOf(leaf).isSettled && !sourceOf(leaf).isLoading);
   return { member, leaf, valve };
@@ -30,7 +31,10 @@ async function pair(
 
 /** The leaf's store gets a batch, but not the message that says that it is whole. */
 async function heldBack(options?: OpenOptions): ReturnType<typeof pair> {
-  const { member, leaf, valve } = await pair(options);
+  // The member must not prune the batch's tombstone before sending it. The link must outlast skipped time, or the leaf
+  // would reconnect past the valve.
+  const timing = { pace: { ...QUICK, sweepMs: 600_000, silenceMs: 600_000 }, detector: { heartbeatS: 60 } };
+  const { member, leaf, valve } = await pair(options, timing);
   skipper();
   valve.shutAtComplete();
   await writeWithGap(member, () => {

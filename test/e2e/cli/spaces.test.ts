@@ -74,7 +74,7 @@ test('commands use the chosen space, on any member and in a directory', async ()
       '[SpaceDeleted]',
     ].map((text) => expect.stringContaining(text)),
   );
-  expect(err).toContain(`hearsay del k --space 'a/b c?%\\u202e' --type register`);
+  expect(err).toContain(`hearsay del k --space $'a/b c?%\\342\\200\\256' --type register`);
   expect(err).not.toContain('\u202e');
   expect(readFileSync(join(cwd, 's'), 'utf8')).toMatch(/^\S+\n\S+\t"a\/b c\?%\\u202e"\n$/);
 });
