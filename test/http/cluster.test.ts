@@ -79,7 +79,7 @@ describe('three members', () => {
     expect(impossible).toMatchObject({ status: 409, json: { code: 'QuorumImpossible' } });
     expect((await ask(ann, 'GET', 'keys/x')).status).toBe(404);
     await cem.close();
-    const missed = await ask(ann, 'PUT', 'keys/x?w=all&timeoutMs=50', { body: { value: 1 } });
+    const missed = await ask(ann, 'PUT', 'keys/x?w=all&timeoutMs=1000', { body: { value: 1 } });
     expect(missed).toMatchObject({
       status: 504,
       json: { code: 'QuorumNotReached', facts: { required: 3, missing: ids(cem) } },

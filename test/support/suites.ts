@@ -16,26 +16,23 @@ export const ALL: readonly string[] = readdirSync(new URL('test', root), { recur
   .map((file) => `test/${file.replaceAll('\\', '/')}`)
   .filter((file) => file.endsWith('.test.ts'));
 
-/** Long scenarios with real processes, browsers or installs, which only `npm run test:full` runs. The longest come first. */
+/** Slow files, which only `npm run test:full` runs: real processes, browsers, installs and long simulations. The longest come first. */
 export const LONG: readonly string[] = files(`
   e2e/processes/lan e2e/processes/upgrade project/package e2e/cli/commands e2e/browser/store project/docs
   project/cli-docs project/operations storage/readers e2e/cli/inspect e2e/cli/maintenance e2e/cli/cluster
   e2e/browser/contracts storage/corrupt-pages project/examples e2e/browser/background e2e/cli/serve
   e2e/browser/shopping e2e/cli/monitoring e2e/cli/import bin/controls store/bad-arguments e2e/processes/http-load
   http/requests e2e/browser/codemirror e2e/browser/files project/ops project/tutorial
-  e2e/browser/console-cluster e2e/cli/demo
-  e2e/browser/accounts e2e/browser/apps e2e/browser/react
-  e2e/browser/console-devices
-  e2e/browser/console-health
-  e2e/browser/console-data
-  e2e/browser/console-shell
-  e2e/browser/console-why
-  e2e/browser/agreement
-  e2e/processes/agreement
-  e2e/processes/spaces
-  e2e/processes/runtimes
-  e2e/browser/proxies
-  e2e/cli/secrets
+  e2e/processes/spaces e2e/processes/agreement e2e/processes/runtimes e2e/browser/proxies e2e/cli/demo e2e/cli/secrets
+  e2e/browser/accounts e2e/browser/apps e2e/browser/react e2e/browser/agreement e2e/browser/console-cluster
+  e2e/browser/console-devices e2e/browser/console-health e2e/browser/console-data e2e/browser/console-shell
+  e2e/browser/console-why replica/replica sync/slow-line inspect/inspect backup/backup sync/grants testing/convergence
+  testing/spaces testing/aged testing/mutants http/fair-share storage/write-ahead-log client/client http/spaces
+  node/node e2e/cli/keys e2e/browser/leaving e2e/processes/limits backup/spaces e2e/cli/completion node/cluster
+  node/writer-ids crdts/list-counts e2e/browser/rich-editors client/failover replica/work-growth testing/rights
+  e2e/browser/document-tabs replica/rights e2e/cli/agreement sync/rewrite-budget node/vote-hand-over node/path-prefix
+  node/fair-share testing/agreement-releases e2e/cli/shell e2e/cli/import-tables client/proxies e2e/cli/spaces
+  e2e/browser/sign-out e2e/browser/client e2e/browser/refusals
 `);
 
 /**
