@@ -214,9 +214,9 @@ export class Node {
    * Removes everything under a prefix in slices, yielding between them. Readers that consult `removals.notes` see the
    * removal immediately. After a crash or close, it resumes at the next start. Throws the same errors as `write`.
    */
-  removeUnder(prefix: Path): Removing {
+  removeUnder(prefix: Path, user?: string): Removing {
     this.#admitWrite();
-    const removal = this.#replica.removeUnder(prefix, now());
+    const removal = this.#replica.removeUnder(prefix, now(), user);
     this.meter.writes++;
     const removing = this.#removals.begun(removal, this.quorum.replicate);
     // Commit the removal's note like any other write.

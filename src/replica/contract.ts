@@ -171,8 +171,9 @@ export interface ReplicaInput {
   /**
    * Removes everything under a prefix, in slices over time. Readers that use `removals.notes` see it disappear at once.
    * The effect `removed` follows, even across a restart. Throws `Overloaded` and the errors of `write`.
+   * It counts towards the share of `user` (cluster/fair-share.ts), by default the owner.
    */
-  removeUnder(prefix: Path, now: Now): RemovalId;
+  removeUnder(prefix: Path, now: Now, user?: string): RemovalId;
   /** Sends a local user's presence update to all replicas that hold the key. They emit the effect `presence`. */
   share(word: PresenceWord, now: Now): void;
   /**

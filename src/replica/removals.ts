@@ -22,12 +22,16 @@ import { HearsayError } from '../../crdts/error.ts';
 import { isPresent, removalOf } from '../../crdts/handles.ts';
 import { endOfPrefix, type Path } from '../../crdts/path.ts';
 import type { Row, SentRecord } from '../../crdts/record.ts';
+import { type Claim, FairShare, OWNER_USER } from '../cluster/fair-share.ts';
 import { RemovalNotes } from './removal-notes.ts';
 
 /** Records examined per slice: about 10 ms. A smaller removal is an ordinary batch and does not need this module. */
 export const SLICE_RECORDS = 128;
 
-/** Concurrent removals. Every record that is read or written is checked against each, but a short burst is harmless. */
+/**
+ * Concurrent removals, which users share. Every record that is read or written is checked against each, but a short
+ * burst is harmless.
+ */
 const REMOVALS_MAX = 100;
 
 /** The next slice waits while more than this many batches are not durable, so the disk sets the pace. */
@@ -55,10 +59,16 @@ export class Removals {
   readonly notes: RemovalNotes;
   readonly #parts: RemovalParts;
   readonly #progress = new Map<RemovalId, Progress>();
+  readonly #room = new FairShare(REMOVALS_MAX);
+  /** The claims of the removals that began in this run. */
+  readonly #claims = new Map<RemovalId, Claim>();
+  /** One claim for the removals of earlier runs. A note does not name its user. */
+  readonly #resumed = this.#room.claim(OWNER_USER);
 
   constructor(parts: RemovalParts) {
     this.#parts = parts;
     this.notes = new RemovalNotes(parts.engine);
+    this.#resumed.add(this.notes.size);
   }
 
   get isIdle(): boolean {
@@ -66,12 +76,16 @@ export class Removals {
   }
 
   /** Starts a removal. Throws `Overloaded`. */
-  begin(prefix: Path): RemovalId {
-    if (this.notes.size >= REMOVALS_MAX) {
+  begin(prefix: Path, user = OWNER_USER): RemovalId {
+    if (!this.#room.admits(user, 1)) {
       const text = `${REMOVALS_MAX} large containers are already being removed. Wait for these deletes to finish.`;
       throw new HearsayError('Overloaded', text, { limit: REMOVALS_MAX });
     }
-    return this.notes.add({ prefix, before: this.#parts.engine.clock.clone() });
+    const id = this.notes.add({ prefix, before: this.#parts.engine.clock.clone() });
+    const claim = this.#room.claim(user);
+    claim.add();
+    this.#claims.set(id, claim);
+    return id;
   }
 
   /** ⚑ removal-seen: call before writing to these paths. Carries out their pending removals. Throws `RecordDamaged`. */
@@ -129,6 +143,8 @@ export class Removals {
     if (count === sliceRecords) return;
     this.notes.delete(id);
     this.#progress.delete(id);
+    (this.#claims.get(id) ?? this.#resumed).release(1);
+    this.#claims.delete(id);
     over({ removal: id, events: progress.events, damagedCount: progress.damagedCount });
   }
 

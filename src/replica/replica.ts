@@ -97,9 +97,9 @@ export class Replica implements ReplicaCore {
     return dots;
   }
 
-  removeUnder(prefix: Path, now: Now): RemovalId {
+  removeUnder(prefix: Path, now: Now, user?: string): RemovalId {
     this.#parts.enter(now).reach.check([prefix]);
-    return this.removals.begin(prefix);
+    return this.removals.begin(prefix, user);
   }
 
   share(word: PresenceWord, now: Now): void {

@@ -175,7 +175,7 @@ export class StoreHost implements Host<Write> {
     const copies = w === undefined ? 0 : this.#node.quorum.requiredCopies(w, 'w');
     const attributes = { 'hearsay.node': this.#node.id };
     const span = this.#node.spans?.begin('hearsay.remove', scope?.traceparent, attributes);
-    const { write, events } = this.#node.removeUnder(prefix);
+    const { write, events } = this.#node.removeUnder(prefix, userOf(scope?.token));
     events.then(
       () => span?.end(),
       (error: unknown) => span?.end(error),

@@ -243,3 +243,18 @@ test.each([
   expect([oldest, ...others.slice(-2)]).toEqual(['lost', 'refused', 'outcome']);
   expect(new Set(others.slice(0, -2))).toEqual(new Set(['outcome']));
 });
+
+test('a user who fills the limit on large deletes does not block others', async () => {
+  const member = await openMember({ key });
+  await Promise.all(times(102, (i) => member.batch(() => times(129, (n) => member.set(`${i}`).add(n)))));
+  const remove = (user: string, i: number) => {
+    const scope = { token: { id: `${i}`, user, mode: 'write', prefixes: [''], expiresMs: null } } as const;
+    return member.with({ scope }).delete(`${i}`);
+  };
+  // No delete can finish within this turn.
+  const deletes = times(100, (i) => remove('ann', i));
+  expect(() => remove('ann', 100)).toThrow(expect.objectContaining({ code: 'Overloaded' }));
+  await Promise.all([...deletes, remove('bob', 101)]);
+  expect([...member.keys()]).toEqual(['100']);
+  await remove('ann', 100);
+});
