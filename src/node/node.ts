@@ -34,6 +34,7 @@ import type { Subject } from '../inspect/subject.ts';
 import type { Proven } from '../cluster/grants.ts';
 import type { MemberEntry } from '../cluster/membership.ts';
 import type { ListedToken } from '../cluster/tokens.ts';
+import { type PendingWrites, pendingWritesOf } from './pending-writes.ts';
 import { Quorum } from './quorum.ts';
 import { RemovalWaiters, type Removing } from './removing.ts';
 import { UnsentWrites } from './unsent-writes.ts';
@@ -111,6 +112,7 @@ export class Node {
   #lastStatus: ReplicaStatus | undefined;
 
   readonly #commits: GroupCommit;
+  readonly #pendingWrites: PendingWrites;
   readonly #removals = new RemovalWaiters();
   /** Null if this node is a member. */
   readonly #unsent: UnsentWrites | null;
@@ -133,6 +135,7 @@ export class Node {
   constructor({ storage, replica, logger, events, spans }: NodeOptions) {
     this.spans = spans ?? null;
     this.#storage = storage;
+    this.#pendingWrites = pendingWritesOf(storage);
     this.#replica = replica;
     this.#logger = logger;
     this.#events = events;
@@ -195,12 +198,14 @@ export class Node {
 
   /**
    * Applies the edits in one batch. Throws `Overloaded`, `StorageClosed`, or the node's failure, and then writes
-   * nothing. Pass `write` to settle an existing `Write`.
+   * nothing. Pass `write` to settle an existing `Write`. `user` is the HTTP client whose share the write uses.
    */
-  write(edits: readonly Edit[], write = new Write(this.quorum.replicate), follower?: BatchSpan): Write {
-    this.#admitWrite();
+  write(edits: readonly Edit[], write = new Write(this.quorum.replicate), follower?: BatchSpan, user?: string): Write {
+    this.#admitWrite(user);
     const begin = now();
+    const bytesBefore = user === undefined ? 0 : this.#storage.pendingBytes;
     const dots = this.#apply(edits, begin, follower?.span.context);
+    if (user !== undefined) this.#pendingWrites.add(user, this.#storage.pendingBytes - bytesBefore, this.#commits.open);
     this.meter.writes++;
     this.#unsent?.written(dots);
     if (follower !== undefined) this.#commits.open.follow(follower);
@@ -215,7 +220,7 @@ export class Node {
    * removal immediately. After a crash or close, it resumes at the next start. Throws the same errors as `write`.
    */
   removeUnder(prefix: Path, user?: string): Removing {
-    this.#admitWrite();
+    this.#admitWrite(user);
     const removal = this.#replica.removeUnder(prefix, now(), user);
     this.meter.writes++;
     const removing = this.#removals.begun(removal, this.quorum.replicate);
@@ -227,8 +232,8 @@ export class Node {
   }
 
   /** Returns a `Write` for a retried operation id. The earlier `dots` are durable once the open commit is. */
-  repeated(dots: readonly Dot[], write = new Write(this.quorum.replicate), follower?: BatchSpan): Write {
-    this.#admitWrite();
+  repeated(dots: readonly Dot[], write = new Write(this.quorum.replicate), follower?: BatchSpan, user?: string): Write {
+    this.#admitWrite(user);
     this.#commits.begin();
     if (follower !== undefined) this.#commits.open.follow(follower);
     this.#commits.schedule();
@@ -240,9 +245,9 @@ export class Node {
     this.#isLastTurn = true;
   }
 
-  #admitWrite(): void {
+  #admitWrite(user: string | undefined): void {
     try {
-      this.#admit();
+      this.#admit(user);
       this.guard?.();
     } catch (error) {
       this.#refused(error);
@@ -259,12 +264,12 @@ export class Node {
     if (this.#state !== 'open') throw closedError();
   }
 
-  #admit(): void {
+  #admit(user?: string): void {
     this.#checkOpen();
     if (this.#leaving.size > 0)
       throw new HearsayError('Leaving', 'This node is leaving its cluster. Write to another node.');
     const { pendingBytes } = this.#storage;
-    if (pendingBytes <= PENDING_BYTES_MAX || this.#isLastTurn) return;
+    if (this.#pendingWrites.admits(pendingBytes, user) || this.#isLastTurn) return;
     throw new HearsayError(
       'Overloaded',
       `${pendingBytes} bytes of writes are not durable yet. Await some before writing more.`,

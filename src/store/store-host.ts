@@ -234,10 +234,11 @@ export class StoreHost implements Host<Write> {
       (this.#rules?.applyTo(scope?.token) && !this.#operations.earlier(operationId, edits, this.nowMs()))
     )
       this.#rules?.check(edits, scope?.token, (path) => this.#read(path));
+    const user = scope?.token ? userOf(scope.token) : undefined;
     const done =
       operationId === undefined
-        ? this.#node.write(edits, write, follower)
-        : this.#writeOnce(operationId, userOf(scope?.token), edits, { timeoutMs, signal }, write, follower);
+        ? this.#node.write(edits, write, follower, user)
+        : this.#writeOnce(operationId, user, edits, { timeoutMs, signal }, write, follower);
     if (copies <= this.#node.quorum.ownCopies(w) || done.dots.length === 0) return done;
     const wait = follower?.span.child('hearsay.quorum', { attributes: { 'hearsay.copies': copies } });
     const replication = this.#node.quorum.replicate(done.dots, { copies: w, timeoutMs, signal, scope, sloppy });
@@ -247,7 +248,7 @@ export class StoreHost implements Host<Write> {
 
   #writeOnce(
     operationId: string,
-    user: string,
+    user: string | undefined,
     edits: readonly Edit[],
     options: WaitOptions,
     write?: Write,
@@ -256,13 +257,13 @@ export class StoreHost implements Host<Write> {
     const nowMs = this.nowMs();
     const earlier = this.#operations.earlier(operationId, edits, nowMs);
     if (earlier !== null) {
-      const repeated = this.#node.repeated(earlier.dots, write, follower);
+      const repeated = this.#node.repeated(earlier.dots, write, follower, user);
       return earlier.isHere ? repeated : repeated.waitingFor(this.#node.quorum.arrival(earlier.dots, options));
     }
     if (edits.length >= BATCH_OPERATIONS_MAX) {
       const text = `A write with an operation id must fit in one batch. ${edits.length + 1} operations are too many.`;
       throw new HearsayError('BatchTooLarge', text, { operations: edits.length + 1, limit: BATCH_OPERATIONS_MAX });
     }
-    return this.#node.write(this.#operations.remembered(operationId, edits, nowMs, user), write, follower);
+    return this.#node.write(this.#operations.remembered(operationId, edits, nowMs, user), write, follower, user);
   }
 }

@@ -12,6 +12,7 @@ import { OPERATIONS_MAX } from '../../src/quorum/operations.ts';
 import { countWaits } from '../support/agreed-http.ts';
 import { isThorough } from '../support/effort.ts';
 import { eventually } from '../support/eventually.ts';
+import { FaultStorage } from '../support/fault-storage.ts';
 import { allOf, ask, EventReader, type Sent } from '../support/http-fake.ts';
 import { type ClusterOptions, holdersOf, openCluster, openMember } from '../support/spaces.ts';
 import { afterEachTidy, later } from '../support/stores.ts';
@@ -257,4 +258,34 @@ test('a user who fills the limit on large deletes does not block others', async 
   await Promise.all([...deletes, remove('bob', 101)]);
   expect([...member.keys()]).toEqual(['100']);
   await remove('ann', 100);
+});
+
+test.each([
+  ['the default space', ['/v1']],
+  ['several spaces', ['/v1/spaces/a', '/v1/spaces/b', '/v1/spaces/c']],
+])('a user who fills the limit on writes that are not durable in %s does not block others', async (_, roots) => {
+  const storage = new FaultStorage();
+  const [member] = (await openCluster(1, { key, storage, limits: { idleMs: 600_000 } })) as [Store];
+  const put = (user: string, i: number, value: string): Promise<number> =>
+    statusOf(member, user, `${roots[i % roots.length]}/keys/${user}${i}`, { method: 'PUT', body: { value } });
+  await Promise.all(roots.map((_root, i) => put('eve', i, '')));
+  const large = 'x'.repeat(1_000_000);
+  // In the second round, the first user's earlier writes must not count.
+  for (const [greedy, modest] of [
+    ['ann', 'bob'],
+    ['bob', 'ann'],
+  ] as const) {
+    storage.hold();
+    later(() => storage.release());
+    const writes = times(70, (i) => put(greedy, i, large));
+    // Only a refusal is answered while the disk is held.
+    expect(await Promise.race(writes)).toBe(503);
+    await eventually(async () => expect(await gauge(member, 'under_way')).toBe(68));
+    expect(await Promise.all(roots.map((_root, i) => put(greedy, i, '')))).toEqual(roots.map(() => 503));
+    const served = put(modest, 0, 'small');
+    await eventually(async () => expect(await gauge(member, 'under_way')).toBe(69));
+    storage.release();
+    expect(await served).toBe(200);
+    expect((await Promise.all(writes)).filter((status) => status === 200)).toHaveLength(68);
+  }
 });

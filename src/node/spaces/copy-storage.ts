@@ -6,6 +6,7 @@ import { CopyStore } from '../../spaces/copy-store.ts';
 import { prefixOfCopy } from '../../spaces/keys.ts';
 import type { Snapshot, Storage } from '../../storage/contract.ts';
 import { MemorySnapshot } from '../../storage/memory.ts';
+import { sharePendingWrites } from '../pending-writes.ts';
 import type { Driver } from './driver.ts';
 
 export class CopyStorage implements Storage {
@@ -25,6 +26,7 @@ export class CopyStorage implements Storage {
     this.#driver = driver;
     this.#parts = parts;
     this.#summary = summary;
+    sharePendingWrites(this, driver.storage);
   }
 
   get kind(): string {
