@@ -257,7 +257,7 @@ export function createApi(store: ApiStore, options: ApiOptions = {}): Api {
       signal.throwIfAborted();
       // The pipeline takes a slot before its first wait, so `leave` always finds the slot.
       signal.addEventListener('abort', leave, { once: true });
-      return await pipeline.answer(visit);
+      return { ...(await pipeline.answer(visit)), user: visit.slot?.user };
     } catch (error) {
       if (visit.slot !== undefined) slots.end(visit.slot);
       note(visit, error);

@@ -32,6 +32,7 @@ export async function streamEvents(
   response: ServerResponse,
   headers: Readonly<Record<string, string>>,
   gone: AbortController,
+  user: string,
 ): Promise<void> {
   response.once('close', () => gone.abort());
   if (response.destroyed) gone.abort();
@@ -46,7 +47,7 @@ export async function streamEvents(
       if (!hasId && gathered.add(frame)) return true;
       gathered.flush(response);
       if (hasId || event.event === POSITION) response.write(idOf(event));
-      return response.write(frame) || isDrained(response, gone.signal, frame);
+      return response.write(frame) || isDrained(response, gone.signal, frame, user);
     });
     gathered.flush(response);
   } finally {
@@ -171,7 +172,7 @@ export const frames = new Frames();
 /**
  * Waits for the socket to drain. Resolves to false if the client disconnects, stalls or is evicted by the memory limit.
  */
-function isDrained(response: ServerResponse, gone: AbortSignal, frame?: Buffer): Promise<boolean> {
+function isDrained(response: ServerResponse, gone: AbortSignal, frame?: Buffer, user?: string): Promise<boolean> {
   return new Promise((resolve) => {
     const end = (drained: boolean): void => {
       clearTimeout(stalled);
@@ -184,7 +185,7 @@ function isDrained(response: ServerResponse, gone: AbortSignal, frame?: Buffer):
     const drain = (): void => end(true);
     const leave = (): void => end(false);
     const stalled = setTimeout(leave, STALL_MS);
-    const release = frame && frames.wait(frame, leave);
+    const release = frame && frames.wait(frame, leave, user);
     response.once('drain', drain);
     if (gone.aborted) leave();
     else gone.addEventListener('abort', leave);

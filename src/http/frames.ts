@@ -5,8 +5,10 @@
  * with a thousand watchers costs 1 MiB, not a gigabyte.
  *
  * Slow readers may each be stuck on a different frame, so the total size of unsent frames is limited. Above the limit,
- * the reader that has waited longest is disconnected. It can reconnect and resume where it stopped.
+ * the user who holds most loses the reader that has waited longest. It can reconnect and resume where it stopped. A
+ * frame counts once towards the limit, and once for each user who waits for it.
  */
+import { OWNER_USER } from '../cluster/fair-share.ts';
 import { POSITION, type ServerEvent } from './route.ts';
 
 /** Size of the frame cache. It can be small, because all watchers receive a change at about the same time. */
@@ -16,14 +18,43 @@ const WAITING_BYTES_MAX = 64 * 2 ** 20;
 
 const NOTHING_MORE = Buffer.from('\n');
 
+/** A set of waiting readers, and the size of their distinct frames. */
+class Waiting {
+  bytes = 0;
+  /** Oldest first. */
+  readonly readers = new Set<Reader>();
+  /** The number of readers that wait for each frame. */
+  readonly #counts = new Map<Buffer, number>();
+
+  add(reader: Reader): void {
+    const count = this.#counts.get(reader.frame) ?? 0;
+    this.readers.add(reader);
+    this.#counts.set(reader.frame, count + 1);
+    if (count === 0) this.bytes += reader.frame.length;
+  }
+
+  delete(reader: Reader): void {
+    if (!this.readers.delete(reader)) return;
+    const left = (this.#counts.get(reader.frame) ?? 1) - 1;
+    if (left > 0) return void this.#counts.set(reader.frame, left);
+    this.#counts.delete(reader.frame);
+    this.bytes -= reader.frame.length;
+  }
+}
+
+interface Reader {
+  readonly frame: Buffer;
+  readonly user: string;
+  /** Disconnects the reader. */
+  readonly drop: () => void;
+}
+
 export class Frames {
   readonly #kept = new Map<string, Buffer>();
   #keptBytes = 0;
-  /** The number of readers that wait for each buffer. */
-  readonly #waiting = new Map<Buffer, number>();
-  #waitingBytes = 0;
-  /** Waiting readers, oldest first, each with the function that disconnects it. */
-  readonly #readers = new Map<object, () => void>();
+  readonly #all = new Waiting();
+  /** Only users who have a waiting reader. */
+  readonly #byUser = new Map<string, Waiting>();
 
   /** Returns the serialised event, without its id. */
   of(told: ServerEvent): Buffer {
@@ -53,27 +84,44 @@ export class Frames {
   }
 
   /** Registers a frame that a reader has not consumed. Calls `drop` later to evict it. Returns a release function. */
-  wait(frame: Buffer, drop: () => void): () => void {
-    const reader = {};
-    const count = this.#waiting.get(frame) ?? 0;
-    this.#waiting.set(frame, count + 1);
-    if (count === 0) this.#waitingBytes += frame.length;
-    this.#readers.set(reader, drop);
-    const end = (): void => {
-      if (!this.#readers.delete(reader)) return;
-      const left = (this.#waiting.get(frame) ?? 1) - 1;
-      if (left > 0) return void this.#waiting.set(frame, left);
-      this.#waiting.delete(frame);
-      this.#waitingBytes -= frame.length;
-    };
-    for (const [other, dropOldest] of [...this.#readers]) {
-      if (this.#waitingBytes <= WAITING_BYTES_MAX) break;
-      if (other !== reader) dropOldest();
+  wait(frame: Buffer, drop: () => void, user = OWNER_USER): () => void {
+    const reader = { frame, user, drop };
+    const own = this.#byUser.get(user) ?? new Waiting();
+    this.#byUser.set(user, own);
+    own.add(reader);
+    this.#all.add(reader);
+    while (this.#all.bytes > WAITING_BYTES_MAX) {
+      const evicted = this.#nextToEvict(reader);
+      if (evicted === undefined) break;
+      this.#release(evicted);
+      evicted.drop();
     }
-    return end;
+    return () => this.#release(reader);
+  }
+
+  /** Never returns `newest`, whose caller cannot release it yet, or a reader of a user within the fair share. */
+  #nextToEvict(newest: Reader): Reader | undefined {
+    let bytesMax = WAITING_BYTES_MAX / this.#byUser.size;
+    let found: Reader | undefined;
+    for (const { bytes, readers } of this.#byUser.values()) {
+      if (bytes <= bytesMax) continue;
+      const [oldest] = readers;
+      if (oldest === newest) continue;
+      bytesMax = bytes;
+      found = oldest;
+    }
+    return found;
+  }
+
+  /** Idempotent. */
+  #release(reader: Reader): void {
+    const own = this.#byUser.get(reader.user);
+    this.#all.delete(reader);
+    own?.delete(reader);
+    if (own?.readers.size === 0) this.#byUser.delete(reader.user);
   }
 
   get waitingBytes(): number {
-    return this.#waitingBytes;
+    return this.#all.bytes;
   }
 }

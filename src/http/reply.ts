@@ -9,6 +9,8 @@ export interface Reply {
   /** Lower-case names. Includes `content-type` but not `content-length`. */
   readonly headers: Readonly<Record<string, string>>;
   readonly answer: Answer;
+  /** Set by `askFor`: whose share of the limits the answer uses. */
+  readonly user?: string | undefined;
 }
 
 const HEADERS = {

@@ -22,7 +22,7 @@ export async function send(
   slot: Slot,
   unread: FairShare,
 ): Promise<void> {
-  if ('events' in answer) return streamEvents(answer.events, response, headers, slot.controller);
+  if ('events' in answer) return streamEvents(answer.events, response, headers, slot.controller, slot.user);
   if ('bytes' in answer) return streamBytes(answer.bytes, response, headers, slot.controller);
   // Not counted: the shared buffer stays in memory whether or not the client reads it.
   if ('shared' in answer) return sendWhole(response, status, headers, answer.shared);

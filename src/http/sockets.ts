@@ -60,7 +60,7 @@ export function watchSockets(api: Pick<Api, 'askFor'>): Upgrade {
     const { events } = reply.answer;
     // If the socket has closed meanwhile, the callback never runs, and `gone` has already ended the events.
     server.handleUpgrade(request, socket, head, (webSocket) => {
-      stream(events, webSocket, gone).catch(() => webSocket.terminate());
+      stream(events, webSocket, gone, reply.user).catch(() => webSocket.terminate());
     });
   }
 
@@ -83,7 +83,12 @@ function refuse(socket: Duplex, { status, headers, answer }: Reply): void {
   endSocket(socket, `HTTP/1.1 ${status} ${STATUS_CODES[status] ?? ''}\r\n${head}\r\n${body}`);
 }
 
-async function stream(events: AsyncIterable<ServerEvent>, webSocket: WebSocket, gone: AbortController): Promise<void> {
+async function stream(
+  events: AsyncIterable<ServerEvent>,
+  webSocket: WebSocket,
+  gone: AbortController,
+  user?: string,
+): Promise<void> {
   webSocket.on('error', () => {});
   webSocket.on('message', () => webSocket.close(1008, 'This WebSocket does not accept messages.'));
   webSocket.once('close', () => gone.abort());
@@ -91,7 +96,7 @@ async function stream(events: AsyncIterable<ServerEvent>, webSocket: WebSocket, 
     if (webSocket.bufferedAmount === 0) webSocket.send('{"event":"heartbeat","data":{}}', () => {});
   }, HEARTBEAT_MS);
   try {
-    await pump(events, gone, (event, hasId) => send(webSocket, textOf(event, hasId), gone.signal));
+    await pump(events, gone, (event, hasId) => send(webSocket, textOf(event, hasId), gone.signal, user));
     webSocket.close(1001);
   } finally {
     clearInterval(heartbeat);
@@ -102,7 +107,7 @@ const textOf = ({ event, data, id }: ServerEvent, hasId: boolean): string =>
   JSON.stringify({ event, data, ...(hasId && id !== undefined && { id }) });
 
 /** Returns false if the client has disconnected or stalled. */
-function send(webSocket: WebSocket, text: string, gone: AbortSignal): boolean | Promise<boolean> {
+function send(webSocket: WebSocket, text: string, gone: AbortSignal, user?: string): boolean | Promise<boolean> {
   if (webSocket.readyState !== webSocket.OPEN) return false;
   if (webSocket.bufferedAmount <= UNSENT_BYTES) {
     webSocket.send(text, () => {});
@@ -119,7 +124,7 @@ function send(webSocket: WebSocket, text: string, gone: AbortSignal): boolean | 
     };
     const leave = (): void => end(false);
     const stalled = setTimeout(leave, STALL_MS);
-    const release = frames.wait(bytes, leave);
+    const release = frames.wait(bytes, leave, user);
     if (gone.aborted) return leave();
     gone.addEventListener('abort', leave);
     webSocket.send(bytes, { binary: false }, (error) => end(error === undefined || error === null));

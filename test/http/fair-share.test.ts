@@ -5,6 +5,7 @@ import { expect, test } from 'vitest';
 import { encodeValue } from '../../crdts/types/register.ts';
 import { createApi } from '../../src/http/api.ts';
 import { gatewayOf } from '../../src/http/agreement/deciding.ts';
+import { frames } from '../../src/http/events.ts';
 import { BODY_BYTES_MAX } from '../../src/http/request.ts';
 import { createHttpServer, listen } from '../../src/http/server.ts';
 import { generateKey, issueToken, type Store } from '../../src/index.ts';
@@ -288,4 +289,22 @@ test.each([
     expect(await served).toBe(200);
     expect((await Promise.all(writes)).filter((status) => status === 200)).toHaveLength(68);
   }
+});
+
+test('at the limit on events that watchers have not read, a watcher of the user who holds most is closed', async () => {
+  const member = await withoutQuorum();
+  const stall = async (user: string, name: string, bytes: number): Promise<void> => {
+    await member.register(name).set('x'.repeat(bytes));
+    // The stream queues behind a request that waits, so the system's buffers take none of it.
+    const waiting = headOf(user, 'GET /v1/keys/a?r=all&timeoutMs=600000');
+    raw(portOf(member), waiting + headOf(user, `GET /v1/watch?since=start&prefix=${name}`));
+  };
+  const waitingTenths = (): number => Math.floor(frames.waitingBytes / 100_000);
+  await stall('bob', 'bob', 500_000);
+  await eventually(() => expect(waitingTenths()).toBe(5));
+  for (let i = 0; i < 66; i++) await stall('ann', `ann${i}.`, 1_000_000);
+  await eventually(() => expect(waitingTenths()).toBe(665));
+  await stall('eve', 'eve', 700_000);
+  // One of Ann's frames has gone. Bob's is older, and is still there.
+  await eventually(() => expect(waitingTenths()).toBe(665 + 7 - 10));
 });
