@@ -52,7 +52,7 @@ export async function init({ json, voters, trustDisks, ...options }: InitOptions
   const client = connect(options);
   const report = await client.agreement.init({ voters: voters && idsOf(await client.members(), voters), trustDisks });
   await tell(report, client, 'Agreement is on.', json);
-  note(report.trustDisks ? TRUSTING : CAUTIOUS);
+  note(...(report.trustDisks ? TRUSTING : CAUTIOUS).split('\n'));
 }
 
 export async function setVoters(given: readonly string[], { json, ...options }: NodeOptions): Promise<void> {

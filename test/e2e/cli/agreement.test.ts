@@ -90,6 +90,7 @@ test('an operator founds agreement, is warned of a missing voter, and recovers',
   );
   const init = await at(ann, 'agreement init --voters ann bob cem');
   expect(init).toMatchObject({ code: 0, err: expect.stringContaining('--trust-disks') });
+  expect(init.err).not.toContain('\\u000a');
   await ann.queue('mail').add(1);
 
   await cem.close();
