@@ -60,6 +60,7 @@ const TABLE_OPTIONS = [
   'allowShortRows',
   'lastRow',
   'totals',
+  'decimal',
   'text',
   'number',
 ] as const;

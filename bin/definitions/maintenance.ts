@@ -105,6 +105,12 @@ export function defineCare(program: Command): void {
     .addOption(new Option('--totals <action>', 'CSV: what to do with all rows of totals').choices(['keep', 'skip']))
     .option('--text <column>', 'CSV: keep this column as text; repeatable', collect)
     .option('--number <column>', 'CSV: read this column as numbers, such as 9.50 or 9,5; repeatable', collect)
+    .addOption(
+      new Option('--decimal <mark>', 'CSV: the decimal mark of --number columns; the other one groups digits').choices([
+        'comma',
+        'point',
+      ]),
+    )
     .option('--skip <lines>', 'export: skip this many lines first', parseCount(0, Number.MAX_SAFE_INTEGER))
     .addHelpText(
       'after',

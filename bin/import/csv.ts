@@ -1,13 +1,8 @@
-/**
- * Converts CSV records to rows.
- *
- * A column has one type. It holds numbers if every cell reads back as typed, booleans if every cell is true or false,
- * and otherwise text. One `007` therefore keeps its whole column as text. A file that `hearsay export` wrote has a type
- * per cell instead (cells.ts).
- */
+/** Converts CSV records to rows. A column has one type (column-types.ts), but a file that `hearsay export` wrote has one per cell (cells.ts). */
 import type { Value } from '../../src/index.ts';
-import { shellWord } from '../format.ts';
+import { usageFailure } from '../failure.ts';
 import { type Column, columnOf, KEY_HEADER, textOf, valueOf } from './cells.ts';
+import { type ColumnType, groupingIn, numberReader, typeOf, whyFraction, whyText } from './column-types.ts';
 import { type CsvRecord, type Layout, layoutOf, widthOf } from './layout.ts';
 import { headerMatcher, totalsRows } from './summary-rows.ts';
 import {
@@ -25,10 +20,9 @@ import {
   type TableOptions,
 } from './table.ts';
 
-type ColumnType = 'text' | 'number' | 'boolean';
-
 export function csvTable(text: string, options: TableOptions): Table {
-  const layout = layoutOf(text, options);
+  const whole = layoutOf(text, options);
+  const layout = withoutRowNumbers(whole);
   const { delimiter, header } = layout;
   const isExport = header.cells.includes(KEY_HEADER);
   const names = header.cells.slice(0, widthOf(header.cells)).map((name) => (isExport ? name : name.trim()));
@@ -42,6 +36,8 @@ export function csvTable(text: string, options: TableOptions): Table {
   const records = layout.records.filter((record) => !totals.has(record));
   const grouping = groupingIn(records, delimiter);
   const mayGroup = names.map((_, at) => grouping(at) === 'likely');
+  if (options.decimal !== undefined && options.number === undefined)
+    throw usageFailure('--decimal applies only to the columns that --number names.');
   for (const name of [...(options.text ?? []), ...(options.number ?? [])])
     if (!present.includes(name))
       throw refusal(
@@ -52,11 +48,15 @@ export function csvTable(text: string, options: TableOptions): Table {
     if (options.text?.includes(name) || (name === 'id' && at === keyAt)) return 'text';
     return options.number?.includes(name) ? 'number' : typeOf(records, at, mayGroup[at] as boolean);
   });
+  const readers = names.map((name, at) =>
+    numberReader(name, mayGroup[at] as boolean, options.number?.includes(name) ? options.decimal : undefined),
+  );
   const hasPairs = isPairs(present, keyColumn);
   const columns = names.map((name, at) => ({ name, type: types[at] as string })).filter(({ name }) => name !== '');
   return {
     detected: { format: 'csv', delimiter, headerLine: header.line, keyColumn, columns },
     warnings: [
+      ...(layout === whole ? [] : ['The first column is left out, because it has no name and only numbers the rows.']),
       ...(totals.size > 0 ? [`Rows of totals left out: ${count(totals.size)}.`] : []),
       ...names.flatMap((name, at) => {
         if (at === keyAt || options.text?.includes(name)) return [];
@@ -72,7 +72,7 @@ export function csvTable(text: string, options: TableOptions): Table {
         for (const [at, cell] of cells.entries()) {
           if (cell === '' || (hasPairs && at === keyAt)) continue;
           const name = names[at] as string;
-          if (types[at] === 'number') fields.push([name, numberOf(cell, name, line, mayGroup[at] as boolean)]);
+          if (types[at] === 'number') fields.push([name, readers[at]?.(cell, line) as number]);
           else fields.push([name, types[at] === 'boolean' ? cell.toLowerCase() === 'true' : cell]);
         }
         const parts = hasPairs ? fields.flatMap(([, value]) => plainCells(value)) : rowCells(key, fields, keyColumn);
@@ -80,6 +80,15 @@ export function csvTable(text: string, options: TableOptions): Table {
       }
     },
   };
+}
+
+/** Empties the index column that pandas and R write by default: it has no name, and counts the rows from 0 or 1. */
+function withoutRowNumbers(layout: Layout): Layout {
+  const { header, records } = layout;
+  const first = ['0', '1'].indexOf(records[0]?.cells[0] ?? '');
+  if (header.cells[0] !== '' || first < 0 || records.some(({ cells }, at) => cells[0] !== `${first + at}`))
+    return layout;
+  return { ...layout, records: records.map(({ line, cells }) => ({ line, cells: cells.with(0, '') })) };
 }
 
 /** Throws unless each cell belongs to exactly one named column. */
@@ -125,87 +134,6 @@ function totalsToSkip({ records }: Layout, columnCount: number, keyAt: number, o
   const [first] = totals;
   if (first === undefined || options.totals === 'skip') return totals;
   throw refusal(`Line ${first.line} could be a row of totals.`, 'Use --totals skip, or --totals keep.');
-}
-
-/** Spreadsheets keep 15 digits. A longer integer is an identifier. */
-const LONG_INTEGER = /^-?\d{16,}$/;
-const THOUSANDS = /^[+-]?[1-9]\d{0,2}[.,]\d{3}$/;
-
-/** A number with a decimal comma or two thousands points, and perhaps a unit: `9,50 €`, `1.234,567`, `1.234.567`. */
-const COMMA_STYLE =
-  /^[+-]?(?:\d+,(?:\d{1,2}|\d{4,})|0,\d+|\d{1,3}(?:\.\d{3})+,\d+|[1-9]\d{0,2}(?:\.\d{3}){2})\s?[\p{Sc}%]?$/u;
-
-/**
- * Returns a function that tells whether `1.234` in a column means 1234. That is likely where spreadsheets save with semicolons, and
- * beside a decimal comma. With tabs, which spreadsheets use in every language, it is possible. Without semicolons, a cell such as
- * `0.5` rules it out for its column.
- */
-function groupingIn(records: readonly CsvRecord[], delimiter: string): (at: number) => 'likely' | 'possible' | 'no' {
-  if (delimiter === ';') return () => 'likely';
-  const hasCommas = records.some(({ cells }) => cells.some((cell) => COMMA_STYLE.test(cell)));
-  const isFraction = (cell = ''): boolean => /^-?\d+\.\d+$/.test(cell) && !THOUSANDS.test(cell);
-  return (at) => {
-    if ((!hasCommas && delimiter === ',') || records.some(({ cells }) => isFraction(cells[at]))) return 'no';
-    return hasCommas ? 'likely' : 'possible';
-  };
-}
-
-function whyFraction(records: readonly CsvRecord[], name: string, at: number): string[] {
-  const { line, cells } = records.find((record) => THOUSANDS.test(record.cells[at] ?? '')) ?? {};
-  if (cells === undefined) return [];
-  return [
-    `Column ${quoted(name)} is read with a decimal point. If ${cells[at]} on line ${line} is a whole number, use --text ${shellWord(name)}`,
-  ];
-}
-
-/** Whether a cell reads back as typed. With `mayGroup`, 1.234 may mean 1234, so it does not. */
-const isNumber = (cell: string, mayGroup: boolean): boolean =>
-  /^-?\d+(?:\.\d+)?$/.test(cell) &&
-  !LONG_INTEGER.test(cell) &&
-  !(mayGroup && THOUSANDS.test(cell)) &&
-  String(Number(cell)) === cell;
-
-/** Explains a text column that mostly looks like numbers, unless its cause is an identifier such as 007. */
-function whyText(records: readonly CsvRecord[], name: string, at: number, mayGroup: boolean): string[] {
-  const filled = records.filter(({ cells }) => cells[at]);
-  const numeric = filled.filter(({ cells }) =>
-    /^[-+−(]?\p{Nd}[\p{Nd}.,\s]*(?:e[+-]?\d+|[-)])?$/iu.test(cells[at] ?? ''),
-  );
-  const cause = filled.find(({ cells }) => !isNumber(cells[at] ?? '', mayGroup));
-  const cell = cause?.cells[at] ?? '';
-  if (cause === undefined || numeric.length < filled.length / 2) return [];
-  if (/^0\d|^\d+\.\d+\./.test(cell) || LONG_INTEGER.test(cell)) return [];
-  return [
-    `Column ${quoted(name)} is text, because line ${cause.line} has ${quoted(cell)}. For numbers, use --number ${shellWord(name)}`,
-  ];
-}
-
-function typeOf(records: readonly CsvRecord[], at: number, mayGroup: boolean): ColumnType {
-  let type: ColumnType | undefined;
-  for (const { cells } of records) {
-    const cell = cells[at];
-    if (!cell) continue;
-    const own = isNumber(cell, mayGroup) ? 'number' : /^(?:true|false)$/i.test(cell) ? 'boolean' : 'text';
-    if (own === 'text' || own !== (type ??= own)) return 'text';
-  }
-  return type ?? 'text';
-}
-
-/** Also reads the forms that only `--number` accepts, such as 9.50 and 9,5. */
-function numberOf(cell: string, name: string, line: number, mayGroup: boolean): number {
-  if (isNumber(cell, mayGroup)) return Number(cell);
-  const problem = !/^[+-]?\d+(?:[.,]\d+)?(?:e[+-]?\d\d?)?$/i.test(cell)
-    ? 'is not a plain number'
-    : THOUSANDS.test(cell)
-      ? 'has either a decimal or a thousands separator'
-      : cell.replace(/e.*|\D/gi, '').length > 15
-        ? 'has more than 15 digits'
-        : undefined;
-  if (problem === undefined) return Number(cell.replace(',', '.'));
-  throw refusal(
-    `Line ${line}: ${quoted(cell)} in column ${quoted(name)} ${problem}.`,
-    'Write it like 1234.5, or leave out --number to keep the column as text.',
-  );
 }
 
 function exportedTable(layout: Layout, names: readonly string[], options: TableOptions): Table {

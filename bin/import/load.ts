@@ -31,13 +31,13 @@ export interface CheckedTable extends Table {
 /** Decodes, parses and checks a whole file. Throws `InvalidText` or `InvalidItem`. */
 export function readTable(file: string, bytes: Buffer, options: TableOptions): CheckedTable {
   const { text, encoding, warning } = decodeFile(bytes, options.encoding);
-  const { delimiter, headerLine, allowShortRows, lastRow, totals, text: texts, number } = options;
+  const { delimiter, headerLine, allowShortRows, lastRow, totals, decimal, text: texts, number } = options;
   const hasCsvOption =
-    (delimiter ?? headerLine ?? allowShortRows ?? lastRow ?? totals ?? texts ?? number) !== undefined;
+    (delimiter ?? headerLine ?? allowShortRows ?? lastRow ?? totals ?? decimal ?? texts ?? number) !== undefined;
   const format = options.format ?? formatOf(file, text);
   if (format !== 'csv' && hasCsvOption)
     throw usageFailure(
-      '--delimiter, --header-line, --allow-short-rows, --last-row, --totals, --text and --number apply only to CSV.',
+      '--delimiter, --header-line, --allow-short-rows, --last-row, --totals, --decimal, --text and --number apply only to CSV.',
       'If the file is CSV, add --format csv.',
     );
   const table = format === 'csv' ? csvTable(text, options) : jsonTable(text, options, format === 'jsonl');

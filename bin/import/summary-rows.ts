@@ -13,6 +13,8 @@ const LABEL = new RegExp(`^${WORD}${SUFFIX}`, 'i');
 /** A sum is no sign of such a row, and the word is a common rating. */
 const AVERAGE = new RegExp(`^average${SUFFIX}`, 'i');
 const LONGER_LABEL = new RegExp(`^${WORD}[\\s:]|\\s${WORD}:?$`, 'i');
+/** The label of the margins of a pandas pivot table. It is a common word, so it needs the sum. */
+const PANDAS_LABEL = 'All';
 const LABEL_LENGTH_MAX = 80;
 
 /** Returns the totals rows. `columnCount` is the number of named columns, and the column `keyAt` is never summed. */
@@ -30,7 +32,7 @@ export function totalsRows(records: readonly CsvRecord[], columnCount: number, k
     const isLastWithNumber = record === records.at(-1) && filled.some((cell) => /\d/.test(cell));
     const isTotals =
       ((isLabel(first) || isLabel(first, AVERAGE)) && (hasGaps || isLastWithNumber)) ||
-      ((filled.some((cell) => isLabel(cell)) || isLabel(first, LONGER_LABEL)) && isSum());
+      ((filled.some((cell) => isLabel(cell)) || isLabel(first, LONGER_LABEL) || first === PANDAS_LABEL) && isSum());
     if (isTotals) {
       found.push(record);
       group = new Sums();

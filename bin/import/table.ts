@@ -20,6 +20,7 @@ export interface TableOptions {
   readonly allowShortRows?: boolean;
   readonly lastRow?: 'keep' | 'skip';
   readonly totals?: 'keep' | 'skip';
+  readonly decimal?: 'comma' | 'point';
   readonly text?: readonly string[];
   readonly number?: readonly string[];
 }

@@ -87,6 +87,27 @@ describe('CSV', () => {
     expect(tableOf(text.replaceAll('\t', ',')).warnings).toEqual([]);
   });
 
+  test('--decimal reads grouped digits, and refuses a number in the other style', () => {
+    const text = 'id;n;price\na;1.200;1.234,50\nb;15;-3,00\n';
+    const number = ['n', 'price'];
+    expect(refusalOf(text, { number })).toMatch(/Line 2.*--decimal comma/);
+    expect(read(text, { number, decimal: 'comma' })).toEqual({
+      a: { id: 'a', n: 1_200, price: 1_234.5 },
+      b: { id: 'b', n: 15, price: -3 },
+    });
+    expect(refusalOf(text, { number, decimal: 'point' })).toMatch(/"1.234,50".*not a number with a decimal point/);
+    expect(read('id,n\na,"1,234.5"\n', { number: ['n'], decimal: 'point' })['a']).toEqual({ id: 'a', n: 1_234.5 });
+    expect(refusalOf('id;n\na;1.5\n', { number: ['n'], decimal: 'comma' })).toMatch(
+      /not a number with a decimal comma/,
+    );
+  });
+
+  test('the row numbers that pandas writes are left out, with a notice', () => {
+    const text = ',id,qty\n0,tea,3\n1,milk,2\n';
+    expect(read(text)).toEqual({ tea: { id: 'tea', qty: 3 }, milk: { id: 'milk', qty: 2 } });
+    expect(tableOf(text).warnings).toEqual([expect.stringContaining('first column is left out')]);
+  });
+
   test('--totals skip leaves out subtotals and the grand total, and says how many', () => {
     const text = [
       'id;count;price',
@@ -133,7 +154,9 @@ describe('CSV', () => {
     ['id,a\n1,10\n2,20\nAverage,15\n', /Line 4 could be a row of totals/, { totals: 'skip' }],
     ['id,a,b\n1,x,2\nSubtotal:,,2\n2,y,3\n', /Line 3 could be a row of totals/, { totals: 'keep' }],
     ['id,a,b\n1,x,2\n2,y,3\n3,TOTAL,5\n', /Line 4 could be a row of totals/, { totals: 'skip' }],
-    [',name,country\n0,Budi,ID\n1,Ann,US\n', /Line 2 has a value in column 1, which has no name on line 1/],
+    [',name,country\n0,Budi,ID\n1,Ann,US\n', /Line 1: no column is called "id" or "key"/, { key: 'name' }],
+    [',name,n\n4,a,1\n7,b,2\n', /Line 2 has a value in column 1, which has no name on line 1/],
+    ['id,a,b\nx,1,2\ny,3,4\nAll,4,6\n', /Line 4 could be a row of totals/, { totals: 'skip' }],
     [',country\n0,ID\n1,US\n', /Both line 1 and line 2 could be the header/],
     ['name,country\n1,Budi,ID\n2,Ann,US\n', /Line 2 has 3 cells, but the header on line 1 has 2/],
     [',name,country\nx,Budi,ID\ny,Ann,US\n', /Both line 1 and line 2 could be the header/, { headerLine: 2 }],
