@@ -57,6 +57,7 @@ import type { OrderedStore } from './store.ts';
 import { StoredClock } from './stored-clock.ts';
 import { StoredMap, type ValueCodec } from './stored-map.ts';
 import { counterValue } from './types/counter.ts';
+import type { WideContext } from './wide-context.ts';
 
 export { type Decision, type Edit, type HeldDot, keyOfNumber, numberOfKey } from './records.ts';
 
@@ -417,10 +418,12 @@ export class Engine extends Records {
   /**
    * Joins records that a peer read at one instant. `advertised` is the peer's clock at that instant. `ahead` is a
    * subset of it that includes every dot the local clock lacks. ⚑ exact-push, residue: the local clock gains only the
-   * dots received. All other newly covered dots go into the causal context of these records.
+   * dots received. All other newly covered dots go into the causal context of these records. If `wide` is
+   * given, it takes the place of `ahead`.
    */
-  receive(all: readonly SentRecord[], advertised: DotSet, ahead: Clock): void {
+  receive(all: readonly SentRecord[], advertised: DotSet, ahead: Clock, wide: WideContext | null = null): void {
     if (all.length === 0) return;
+    if (wide !== null) return this.#receiveWide(all, advertised, wide);
     const unsent = ahead.clone();
     // Exclude omitted dots too. If the sender is wrong to assume that the clock has one, this replica must not claim to
     // have seen it.
@@ -481,6 +484,42 @@ export class Engine extends Records {
     if (after !== before.entries || kept !== before.causalContext)
       this.write(path, before, { entries: after, causalContext: kept });
     for (const entry of entries) if (entry.kind === 'live') this.learn(entry.actor, entry.n, entry.n);
+  }
+
+  #receiveWide(records: readonly SentRecord[], advertised: DotSet, wide: WideContext): void {
+    for (const record of records) {
+      const { path, entries, isPartial } = record;
+      const own = record.causalContext ?? new Clock();
+      const before = isPartial ? this.readOf(path, new Set(entries.map(({ actor }) => actor))) : this.read(path);
+      const covered = isPartial ? own : union(advertised, own);
+      const after = join(before.entries, entries, this.clock, this.coverage(before, path), covered);
+      const kept = this.#extendedWide(before.causalContext, record, wide);
+      if (after !== before.entries || kept !== before.causalContext)
+        this.write(path, before, { entries: after, causalContext: kept });
+      for (const { kind, actor, n } of entries)
+        if (isPartial ? kind === 'live' : kind !== 'omitted') this.learn(actor, n, n);
+    }
+  }
+
+  /** Returns the context that a row keeps after joining `record`. Shared contexts stay in memory, so a unique one is inline. */
+  #extendedWide(stored: CausalContext, record: SentRecord, wide: WideContext): CausalContext {
+    const name = this.additionTo(wide, record, stored);
+    let kept = wide.made.get(name);
+    const isShared = name === '' || kept !== undefined;
+    if (kept === undefined && name === '') kept = wide.dots;
+    else if (kept === undefined) {
+      const more = wide.dots.clone();
+      for (const part of [record.causalContext, record.causes]) if (part) more.addAll(this.#lacking(part));
+      kept = this.#extended(stored, more);
+    }
+    if (kept instanceof Clock && (isShared || kept.isLarge)) kept = this.#share(kept);
+    wide.made.set(name, kept);
+    return kept;
+  }
+
+  /** Names what `record` and its row add to a wide context. Each name but the empty one costs a copy of that context. */
+  additionTo(wide: WideContext, record: SentRecord, stored = this.read(record.path).causalContext): string {
+    return wide.nameOf(record, stored, (number) => this.#shared.get(number));
   }
 
   /**

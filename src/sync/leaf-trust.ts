@@ -19,6 +19,7 @@ import type { HeldDot } from '../../crdts/engine.ts';
 import { PARSED_BYTES_A_DOT, SplitRow } from '../../crdts/large-counters.ts';
 import { type Entry, ofKind, type Row, type SentRecord } from '../../crdts/record.ts';
 import { type Path, SYSTEM } from '../../crdts/path.ts';
+import { WideContext } from '../../crdts/wide-context.ts';
 import { type LeafRights, notPermitted, OPERATIONS } from '../cluster/grants.ts';
 import { isEstablished } from '../cluster/membership.ts';
 import { NOTICES, noticesOf } from '../cluster/notices.ts';
@@ -135,6 +136,21 @@ export class LeafTrust implements Trust {
     );
   }
 
+  affordable(records: SentRecord[]): SentRecord[] {
+    const { engine } = this.#core;
+    const wide = WideContext.of(records, this.#link.peer.ahead, engine.clock);
+    if (wide === null) return records;
+    const { intervalCount } = wide.dots;
+    const paid = new Set(['']);
+    const kept = records.filter((record) => {
+      const name = engine.additionTo(wide, record);
+      if (!paid.has(name) && this.#rewrites.payForCopy(intervalCount)) paid.add(name);
+      return paid.has(name);
+    });
+    if (kept.length < records.length) this.#core.count('refused: too many causal contexts');
+    return kept;
+  }
+
   checkRecords(records: readonly SentRecord[]): void {
     for (const record of records) if (!record.path.startsWith(NOTICES)) this.#rights.check(record);
     checkCausalContext(this.#core.engine, this.#link, records);
@@ -148,7 +164,7 @@ export class LeafTrust implements Trust {
     const all = records.filter(isOperation);
     const operations = all.filter(({ path }) => !path.startsWith(NOTICES));
     const others = all.length === 0 ? records : records.filter((record) => !isOperation(record));
-    engine.receive(others, peer, peer.ahead);
+    engine.receive(others, peer, peer.ahead, WideContext.of(others, peer.ahead, engine.clock));
     if (operations.length < all.length) engine.receive(this.#dismissalsIn(all), peer, new Clock());
     if (operations.length === 0) return;
     // ⚑ leaf-names: a leaf is not sent other nodes' operation records. Joining with its whole clock or its causal

@@ -198,6 +198,7 @@ export class Receiver {
     checkWeight(message.records, this.#trust.causalContextBytesMax);
     const all = readRecords(new Reader(message.records), PATH_BYTES_MAX, true);
     let good = this.#goodOf(all).map((each) => (each.isPartial ? withChainContext(each) : each));
+    good = this.#trust.affordable(good);
     const isRefused = good.length < all.length;
     // ⚑ document-whole: the refused record may be part of a document.
     if (isRefused) good = good.filter(({ path }) => documentsAt(path) === null);

@@ -13,6 +13,9 @@
  * A leaf's full round also takes few bytes, and can make the member walk its whole dot index. That is charged too. A full
  * round that begins while the balance is negative fails, and the leaf retries it. Any other may run to its end.
  *
+ * A leaf that is far ahead also pays for each copy of its clock that a record needs (crdts/wide-context.ts). While the
+ * balance is negative, those records are refused. The others are accepted and not sent again, so each retry gets further.
+ *
  * The balance belongs to the leaf's node id, so reconnecting does not refill it.
  */
 import type { Path } from '../../crdts/path.ts';
@@ -31,6 +34,8 @@ const SENT_BYTES_A_DOT = 16;
 const PATHS_MAX = 1_000;
 /** Reading this many dots from the index costs as much as storing one again. */
 const WALKED_DOTS_A_DOT = 2;
+/** Copying and storing this many intervals of causal context costs as much as a dot. */
+const INTERVALS_A_DOT = 2;
 /** Leaves whose balance is remembered. */
 const ACCOUNTS_MAX = 1_000;
 
@@ -86,6 +91,15 @@ export class RewriteBudget {
   /** Charges for reading `count` dots from the index. */
   chargeWalk(count: number): void {
     if (count > 0) this.#spend(count / WALKED_DOTS_A_DOT);
+  }
+
+  /** Charges for one copy of a causal context. Returns false, and charges nothing, if the copy must be refused. */
+  payForCopy(intervalCount: number): boolean {
+    const dots = intervalCount / INTERVALS_A_DOT;
+    if (dots <= FREE_DOTS) return true;
+    if (this.isSpent) return false;
+    this.#spend(dots);
+    return true;
   }
 
   #spend(dots: number): Account {

@@ -26,6 +26,8 @@ export interface Trust {
    * its path that wait for the verdict of write rules, or null if the peer's writes are not judged.
    */
   mayKeep(record: SentRecord, heldCount: number | null): boolean;
+  /** Returns the records whose causal context the peer can pay for. The others are refused for now. */
+  affordable(records: SentRecord[]): SentRecord[];
   /** Called before any of these records is applied. */
   checkRecords(records: readonly SentRecord[]): void;
   /** Applies records, using the trusted part of the peer's clock as their coverage. */
@@ -77,6 +79,10 @@ export class MemberTrust implements Trust {
 
   mayAfford(): boolean {
     return true;
+  }
+
+  affordable(records: SentRecord[]): SentRecord[] {
+    return records;
   }
 
   mayKeep(): boolean {

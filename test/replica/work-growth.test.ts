@@ -4,7 +4,7 @@ import { Writer } from '../../crdts/bytes.ts';
 import { slotPath } from '../../crdts/chunk-path.ts';
 import { Clock, clockOf } from '../../crdts/clock.ts';
 import { elementPath, fieldPrefix, keyPrefix, type Path, typed } from '../../crdts/path.ts';
-import { type Entry, NO_BYTES, writeRow } from '../../crdts/record.ts';
+import { type Entry, NO_BYTES, type SentRecord, writeRow } from '../../crdts/record.ts';
 import { encodeValue } from '../../crdts/types/register.ts';
 import { encodeRuns, pathOfNode } from '../../src/cluster/node-record.ts';
 import { differences } from '../../src/inspect/differences.ts';
@@ -44,6 +44,25 @@ function holding(path: Path, entries: readonly Entry[]): Flood {
   flood.world.cut(flood.link);
   flood.send([record(path, entries)]);
   return flood;
+}
+
+/** Sends `count` records twice, from a leaf whose clock is as many intervals ahead. */
+function sendFarAhead(count: number, recordOf: (i: number, n: number) => SentRecord, rules = false): void {
+  const flood = new Flood(rules ? { makeRole: roleInNodeWith([() => true]) } : {});
+  flood.world.cut(flood.link);
+  const unsent = clockOf(times(count, (i) => live(1, 2 * i + 1)));
+  for (const first of [1, count + 1]) {
+    const records = times(count, (i) => recordOf(i, first + i));
+    flood.send(records, unsent);
+    // Rules wait this long for the events that were not sent.
+    if (rules) flood.run(11_000);
+    const { engine } = flood.a.replica;
+    for (const { path, entries } of records) {
+      const row = engine.read(path);
+      expect(row.entries).toContainEqual(entries[0]);
+      expect(engine.coverage(row, path).has(actorOf(1), 2 * count - 1)).toBe(true);
+    }
+  }
 }
 
 const nodeRecord = (actors: readonly number[]): Uint8Array =>
@@ -89,6 +108,23 @@ const SCENARIOS: Record<string, (count: number) => void> = {
       );
     expect(flood.a.replica.engine.read(registerAt('0')).entries).toHaveLength(2);
   },
+  'records whose own causal contexts add nothing to as many intervals': (count) =>
+    sendFarAhead(count, (i, n) => ({
+      ...record(registerAt(`${i}`), [live(0, n)]),
+      causalContext: clockOf([live(1, 2 * i + 1)]),
+    })),
+  'records whose own causal contexts add the same to as many intervals': (count) =>
+    sendFarAhead(count, (i, n) => ({
+      ...record(registerAt(`${i}`), [live(0, n)]),
+      causalContext: clockOf([live(2, 1)]),
+    })),
+  'partial counters from a leaf that is as many intervals ahead': (count) =>
+    sendFarAhead(count, (i, n) => ({
+      ...record(typed(keyPrefix(`${i}`), 'counter'), [live(0, n, chain(n))]),
+      isPartial: true,
+    })),
+  'writes that a rule judges, from a leaf that is as many intervals ahead': (count) =>
+    sendFarAhead(count, (i, n) => record(registerAt(`${i}`), [live(0, n)]), true),
   'resets of one counter': (count) =>
     sendAndRest(
       COUNTER,

@@ -111,6 +111,66 @@ describe('[LIMITS] a leaf that changes a large record with small messages', () =
   });
 });
 
+describe.each([
+  ['without rules', {}, 2_000],
+  // Rules wait for the events that were not sent.
+  ['with rules', { makeRole: roleInNodeWith([() => true]) }, 11_000],
+])('[LIMITS] a leaf that is many intervals ahead, %s', (_, options, waitMs) => {
+  const unsent = clockOf(times(4_000, (i) => live(1, 2 * i + 1)));
+
+  it('pays for each distinct causal context, and gets further with each retry', () => {
+    const flood = alone(options);
+    const { engine } = flood.a.replica;
+    const records = times(130, (i) => ({
+      ...record(registerAt(`${i}`), [live(0, i + 1)]),
+      causalContext: clockOf([live(2, i + 1)]),
+    }));
+    const missing = () => records.filter(({ path }) => engine.read(path).entries.length === 0);
+    flood.send([...records, record(REGISTER, [live(3, 1)])], unsent);
+    flood.run(waitMs);
+    expect(missing()).toHaveLength(29);
+    expect(flood.a.data.register('k').get()).toBe(1);
+    expect(flood.a.count('refused: too many causal contexts')).toBe(1);
+    flood.send(missing());
+    flood.run(waitMs);
+    expect(missing()).toEqual([]);
+    for (const { path, causalContext } of records) {
+      causalContext.addAll(unsent);
+      expect(engine.causalContextOf(engine.read(path), path)?.equals(causalContext)).toBe(true);
+    }
+  });
+
+  it('keeps the context that a row had, and does not cover an omitted dot that never arrived', () => {
+    const flood = alone(options);
+    const { engine } = flood.a.replica;
+    flood.send([{ ...record(REGISTER, [live(0, 1)]), causalContext: clockOf([live(2, 1)]) }]);
+    flood.send([record(REGISTER, [live(0, 2), { ...live(1, 1), kind: 'omitted' }])], unsent);
+    flood.run(waitMs);
+    const coverage = engine.coverage(engine.read(REGISTER), REGISTER);
+    const dots = [live(2, 1), live(1, 3), live(1, 1)];
+    expect(dots.map(({ actor, n }) => coverage.has(actor, n))).toEqual([true, true, false]);
+  });
+
+  it('is never refused for overwrites and additions that it made offline', () => {
+    const world = new World();
+    const member = world.node('member', options);
+    const leaf = world.node('leaf', { role: 'leaf' });
+    const link = world.connect(leaf, member);
+    world.run(1_000);
+    world.cut(link);
+    for (let i = 0; i < 1_500; i++) {
+      for (const value of [1, 2]) leaf.data.register(`r${i}`).set(value);
+      for (const amount of [1, 2]) leaf.data.counter(`c${i}`).add(amount);
+    }
+    world.connect(leaf, member);
+    world.run(5_000);
+    const valuesAt = (i: number) => [member.data.register(`r${i}`).get(), member.data.counter(`c${i}`).get()];
+    expect(times(1_500, valuesAt)).toEqual(times(1_500, () => [2, 3]));
+    expect(member.count('refused: too many causal contexts')).toBe(0);
+    expect(member.replica.engine.hasCausalContext).toBe(false);
+  });
+});
+
 describe('[LIMITS] a leaf that makes a member walk its dots', () => {
   const DOTS = 10_000;
   const all = encodeClock(clockOf(values(DOTS)));

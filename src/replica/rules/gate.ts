@@ -18,6 +18,7 @@ import type { Dot } from '../../../crdts/dot.ts';
 import { type Path, SYSTEM } from '../../../crdts/path.ts';
 import { type Entry, join, ofKind, type SentRecord } from '../../../crdts/record.ts';
 import { chainBegin } from '../../../crdts/types/counter.ts';
+import { WideContext } from '../../../crdts/wide-context.ts';
 import type { Grant } from '../../cluster/grants.ts';
 import type { Core, Now } from '../../sync/core.ts';
 import type { Link } from '../../sync/link.ts';
@@ -81,6 +82,8 @@ interface Arrival {
   /** The dots that the leaf covered and this member lacked. `covered` has those that this member knew. */
   readonly ahead: Clock;
   readonly covered: Clock;
+  /** Set if `ahead` is too wide to copy for each record of the message. */
+  readonly wide?: WideContext | null;
   /** Its latest new event. */
   readonly event: Entry | undefined;
 }
@@ -148,6 +151,7 @@ export class LinkGate implements Gate {
     const { engine } = this.#core;
     const message = { number, bytes, heldCount: 0, isRefused: false };
     const ahead = peer.ahead.clone();
+    const wide = WideContext.of(records, ahead, engine.clock);
     const dots = (this.#dots ??= new Clock());
     for (const record of records) {
       const { path, entries, isPartial } = record;
@@ -163,7 +167,7 @@ export class LinkGate implements Gate {
         dots.add(entry.actor, entry.n);
         if (entry.time >= (event?.time ?? 0)) event = entry;
       }
-      this.#held.push({ record, message, ahead, covered, event });
+      this.#held.push({ record, message, ahead, covered, wide, event });
       message.heldCount++;
       this.#countHeld(record, 1);
     }
@@ -305,10 +309,10 @@ export class LinkGate implements Gate {
     if (refusal === null && isDead) return true;
     if (refusal !== null) this.#judge.revert(changed, refusal, this.#link);
     else {
-      for (const { record, ahead, covered } of batch) {
+      for (const { record, ahead, covered, wide } of batch) {
         const coverage = either(ahead, covered);
         const meeting = this.#judge.hasNotes ? this.#meetingOf(record, coverage) : null;
-        engine.receive([record], coverage, ahead);
+        engine.receive([record], coverage, ahead, wide);
         if (meeting !== null) this.#judge.follow(meeting);
       }
     }
