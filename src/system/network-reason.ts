@@ -23,5 +23,6 @@ export function reasonOf(error: unknown): string | undefined {
   if (code === 'ECONNREFUSED') return undefined;
   if (code === 'EPROTO') return /wrong version|packet length/.test(String(said)) ? NO_TLS : 'TLS failed';
   if (typeof code === 'string' && Object.hasOwn(REASONS, code)) return REASONS[code];
-  return typeof said === 'string' && said !== '' ? said : typeof code === 'string' ? code : undefined;
+  // OpenSSL ends its messages with a line break.
+  return typeof said === 'string' && said !== '' ? said.trim() : typeof code === 'string' ? code : undefined;
 }
