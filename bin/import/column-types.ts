@@ -77,9 +77,10 @@ export function typeOf(records: readonly CsvRecord[], at: number, mayGroup: bool
   return type ?? 'text';
 }
 
+/** A number has one kind of separator between its groups. In `1 234.567`, the point is therefore a decimal mark. */
 const GROUPED = {
-  comma: /^[+-]?(?:\d+|[1-9]\d{0,2}(?:[.'\s]\d{3})+)(?:,\d+)?$/,
-  point: /^[+-]?(?:\d+|[1-9]\d{0,2}(?:[,'\s]\d{3})+)(?:\.\d+)?$/,
+  comma: /^[+-]?(?:\d+|[1-9]\d{0,2}([.'\s])\d{3}(?:\1\d{3})*)(?:,\d+)?$/,
+  point: /^[+-]?(?:\d+|[1-9]\d{0,2}([,'\s])\d{3}(?:\1\d{3})*)(?:\.\d+)?$/,
 } as const;
 
 /**

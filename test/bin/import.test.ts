@@ -102,6 +102,15 @@ describe('CSV', () => {
     );
   });
 
+  test.each([
+    ['1 234.567', 'point', 'comma'],
+    ["1'234,567", 'comma', 'point'],
+  ] as const)('%s has a decimal %s, and is refused with the other mark', (cell, own, other) => {
+    const text = `id;n\na;${cell}\n`;
+    expect(read(text, { number: ['n'], decimal: own })['a']).toEqual({ id: 'a', n: 1_234.567 });
+    expect(refusalOf(text, { number: ['n'], decimal: other })).toContain(`not a number with a decimal ${other}`);
+  });
+
   test('the row numbers that pandas writes are left out, with a notice', () => {
     const text = ',id,qty\n0,tea,3\n1,milk,2\n';
     expect(read(text)).toEqual({ tea: { id: 'tea', qty: 3 }, milk: { id: 'milk', qty: 2 } });
