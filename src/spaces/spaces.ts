@@ -398,6 +398,10 @@ export class Spaces {
     return this.quorumsOf(name)?.serving.has(this.#parts.context.node) === true;
   }
 
+  isLoaded(name: string): boolean {
+    return this.#copies.get(name) !== undefined;
+  }
+
   /** This member's directory row of the space. */
   rowOf(name: string): Row | undefined {
     return this.#parts.directory.get(name);

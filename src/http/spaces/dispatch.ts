@@ -64,12 +64,18 @@ function storeHint(request: SpaceRequest): Promise<Answer> {
 }
 
 /** Keeps the space open until the handler has returned, or its stream has ended. */
-async function answerHere({ spaces, space, route, call, slot }: SpaceRequest, isHint: boolean): Promise<Answer> {
+async function answerHere(request: SpaceRequest, isHint: boolean): Promise<Answer> {
+  const { spaces, space, route, call, slot } = request;
   const outer = call.signal();
   const { token } = call.caller;
   const wait = { timeoutMs: call.query.number('timeoutMs'), signal: outer };
   const opened = await spaces.open(space, wait, slot && spaceUserOf(slot, route));
   const release = (): void => opened.release();
+  // The space may have moved while the request waited for it. The copy here may then be empty.
+  if (!isHint && !isServing(spaces, space)) {
+    release();
+    return answerInSpace(request);
+  }
   const isStream = route.answer.type === 'events' || route.answer.type === 'bytes';
   const life = isStream ? new StreamLife(outer, release) : undefined;
   try {

@@ -31,6 +31,7 @@ import { check, checkNames, isCount, isText } from '../checks.ts';
 import { QUORUM_TIMEOUT_MS } from '../limits.ts';
 import { type Node, now } from '../node.ts';
 import type { Driver } from './driver.ts';
+import { LoadTurns } from './load-turns.ts';
 import { NameWatch } from './name-watch.ts';
 import { OpenSpaces } from './open-spaces.ts';
 import { type AcceptTunnel, headerOf } from './tunnels.ts';
@@ -44,6 +45,7 @@ export class MemberSpaces implements ApiSpaces {
   readonly #options: MemberSpacesOptions;
   readonly #node: Node;
   readonly #open: OpenSpaces;
+  readonly #loads = new LoadTurns();
 
   constructor(options: MemberSpacesOptions) {
     this.#options = options;
@@ -251,6 +253,8 @@ export class MemberSpaces implements ApiSpaces {
     checkSpaceName(name);
     const { timeoutMs = QUORUM_TIMEOUT_MS, signal, user } = options;
     const driver = await this.running.whenOn(options);
+    if (user !== undefined && !driver.machine.isLoaded(name))
+      await this.#loads.wait(user.user, name, { timeoutMs: SLOW_TIMEOUT_MS, signal });
     let result: Result | undefined;
     let refusal: unknown;
     // The room is kept between attempts. Otherwise the user who lost it could take it back before its space is unloaded.
