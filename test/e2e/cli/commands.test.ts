@@ -837,7 +837,7 @@ describe('start', () => {
       writeFileSync(join(other, 'cluster.founding'), `${key}\n`, { mode: 0o600 });
       const founder = new Running(['start', '--port', '0', '--dir', other]);
       nodes.push(founder);
-      expect(await introductionOf(founder)).toContain(key);
+      expect(await introductionOf(founder)).not.toContain(key);
       expect(readFileSync(join(other, 'cluster.key'), 'utf8')).toBe(`${key}\n`);
     },
   );
