@@ -1,8 +1,8 @@
 /** A leaving voter finds its successor, however early in the successor's life it leaves. */
 import { expect, test, vi } from 'vitest';
+import { Identity } from '../../src/cluster/identity.ts';
 import type { OpenOptions, Store } from '../../src/index.ts';
 import { Driver } from '../../src/node/agreement/driver.ts';
-import { ClusterState } from '../../src/replica/joining.ts';
 import { eventually } from '../support/eventually.ts';
 import { afterEachTidy, later, openStore, temporaryDir } from '../support/stores.ts';
 
@@ -45,9 +45,10 @@ async function beginLeaving(store: Store): Promise<{ left: Promise<void> }> {
 
 test('a member that is still catching up takes the vote', async () => {
   const { a, b, c } = await threeVoters();
-  const caughtUp = Reflect.get(ClusterState.prototype, 'caughtUp');
-  const slow = vi.spyOn(ClusterState.prototype, 'caughtUp').mockImplementation(function (this: ClusterState, link) {
-    if (!this.isBehind) caughtUp.call(this, link);
+  // The newcomer cannot declare itself up, however soon it has all the data.
+  const intend = Reflect.get(Identity.prototype, 'intend');
+  const slow = vi.spyOn(Identity.prototype, 'intend').mockImplementation(function (this: Identity, intent) {
+    return intent.status !== 'up' && intend.call(this, intent);
   });
   later(() => slow.mockRestore());
   const d = await member([a, b, c]);
