@@ -164,6 +164,9 @@ describe('a Yjs document', () => {
     const anew = provide(a);
     anew.text.insert(0, 'new');
     await told;
+    // The new text is saved after the delete, and may arrive later.
+    await anew.provider.saved();
+    await a.synced();
     expect(provide(b).text.toJSON()).toBe('new');
     bob.text.insert(0, '> ');
     await until(() => anew.text.length === 8);
