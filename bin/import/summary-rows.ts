@@ -10,7 +10,7 @@ const WORD =
   '(?:(?:grand |sub-? ?|sous-)?tota(?:l|ls|le|lt|al)(?: g[eé]n[eé]ral)?|sum|suma|somme|(?:zwischen|gesamt)?summe|gesamt|(?:gesamt|teil)?ergebnis|итого|合計|合计)';
 const SUFFIX = '\\s*(?:\\(.*\\)\\s*)?:?$';
 const LABEL = new RegExp(`^${WORD}${SUFFIX}`, 'i');
-/** A sum is no sign of such a row, and the word is a common rating. */
+/** A matching sum does not identify a row of averages, and the word is also a common rating. */
 const AVERAGE = new RegExp(`^average${SUFFIX}`, 'i');
 const LONGER_LABEL = new RegExp(`^${WORD}[\\s:]|\\s${WORD}:?$`, 'i');
 /** The label of the margins of a pandas pivot table. It is a common word, so it needs the sum. */
