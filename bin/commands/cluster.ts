@@ -232,11 +232,13 @@ export interface IssueOptions extends NodeOptions {
   readonly ttl?: number;
   /** bytes */
   readonly quota?: number;
+  /** JSON */
+  readonly claims?: string;
 }
 
 export async function issueToken(
   user: string,
-  { json, read, write, readSpace, writeSpace, spacesMax, ttl, quota, ...options }: IssueOptions,
+  { json, read, write, readSpace, writeSpace, spacesMax, ttl, quota, claims, ...options }: IssueOptions,
 ): Promise<void> {
   const rights = [...spaceRightsOf('read', readSpace), ...spaceRightsOf('write', writeSpace)];
   // Older nodes refuse the field.
@@ -248,6 +250,7 @@ export async function issueToken(
     );
   if (ttl === 0 || (ttl ?? 0) > USER_TTL_MS_MAX)
     throw usageFailure('--ttl must be longer than 0 and at most 30d.', 'For a longer life, use: hearsay token create');
+  const appClaims = claims === undefined ? undefined : claimsIn(claims);
   const answer = await connect(options).issueToken({
     user,
     read,
@@ -256,12 +259,22 @@ export async function issueToken(
     quotaBytes: quota,
     spaces,
     spacesMax,
+    claims: appClaims,
   });
   if (json) return printJson(answer);
   note(`Issued token ${answer.id}. It expires at ${new Date(answer.expiresMs).toISOString()}, and is not listed.`);
   for (const each of read ?? []) tellOfWildcards(each, '--read');
   for (const each of write ?? []) tellOfWildcards(each, '--write');
   await print(answer.token);
+}
+
+function claimsIn(text: string): Record<string, unknown> {
+  try {
+    if (text.trimStart().startsWith('{')) return JSON.parse(text) as Record<string, unknown>;
+  } catch {
+    // The message below shows the expected form.
+  }
+  throw usageFailure('--claims must be a JSON object.', `For example: --claims '{"role":"admin"}'`);
 }
 
 const spaceRightsOf = (mode: 'read' | 'write', names: readonly string[] = []): SpaceRight[] =>

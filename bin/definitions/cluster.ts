@@ -105,7 +105,14 @@ export function defineCluster(program: Command): void {
     )
     .option('--ttl <duration>', 'expire after this time, at most 30d; default: 1h', parseDuration)
     .option('--quota <bytes>', 'size quota in bytes; default: none', parseCount(0, 2 ** 52))
-    .addHelpText('after', examples('hearsay token issue ann --write user:ann/ --read team:7/ --ttl 12h'))
+    .option('--claims <json>', "your application's own claims for write rules, as a JSON object")
+    .addHelpText(
+      'after',
+      examples(
+        'hearsay token issue ann --write user:ann/ --read team:7/ --ttl 12h',
+        `hearsay token issue bob --write team:7/ --claims '{"role":"admin"}'`,
+      ),
+    )
     .action(async (user: string, options: IssueOptions) => (await cluster()).issueToken(user, options));
 
   nodeCommand(tokenCommands, 'list', 'List the tokens, without their secrets.')

@@ -1,6 +1,6 @@
 /** Creates and verifies tokens (token.ts). Both need the cluster key. */
 import { HearsayError } from '../../crdts/error.ts';
-import type { SpaceRight } from '../cluster/grants.ts';
+import type { AppClaims, SpaceRight } from '../cluster/grants.ts';
 import { type Revocable, USER_TOKEN_MS_MAX } from '../cluster/revocations.ts';
 import { isSpaceName } from '../cluster/space-name.ts';
 import { hex } from '../protocol/terms.ts';
@@ -29,12 +29,19 @@ export interface IssueOptions {
   readonly spaces?: readonly SpaceRight[] | undefined;
   /** How many spaces each member creates for this user, 0–10,000. Default: 100. */
   readonly spacesMax?: number | undefined;
+  /**
+   * Your own claims, as a JSON object such as `{ role: 'admin' }`. Write rules get them. The user can read them but not
+   * change them. They count against the token's 4,096 bytes.
+   */
+  readonly claims?: AppClaims | undefined;
 }
 
-const ISSUE_OPTIONS = ['user', 'read', 'write', 'ttlMs', 'quotaBytes', 'spaces', 'spacesMax'];
+const ISSUE_OPTIONS = ['user', 'read', 'write', 'ttlMs', 'quotaBytes', 'spaces', 'spacesMax', 'claims'];
 const TTL_MS_DEFAULT = 3_600_000;
 const USER_BYTES_MAX = 255;
 const SPACE_RIGHTS_MAX = 100;
+/** The nesting of an application's claims. It also stops a cycle. */
+const CLAIM_LEVELS_MAX = 8;
 /** A member reads a user's whole count for each space that it creates. */
 export const SPACES_MAX = { default: 100, max: 10_000 } as const;
 
@@ -67,6 +74,7 @@ export function issueUserToken(key: ClusterKey, options: IssueOptions, nowMs: nu
     issuedMs: Math.max(nowMs, cutoffMs + 1),
     ...(quotaBytes !== undefined && { quotaBytes }),
     ...spaceClaimsOf(options),
+    ...appClaimsOf(options),
   } as const;
   return createToken(key, claims, randomId(12));
 }
@@ -84,6 +92,26 @@ function spaceClaimsOf({ spaces = [], spacesMax }: IssueOptions): Pick<TokenClai
   if (spacesMax !== undefined && !(Number.isInteger(spacesMax) && spacesMax >= 0 && spacesMax <= SPACES_MAX.max))
     throw invalidToken(`spacesMax must be a whole number from 0 to ${SPACES_MAX.max}`);
   return spaces.length === 0 ? {} : { spaces, spacesMax: spacesMax ?? SPACES_MAX.default };
+}
+
+/** A token without any keeps version 2, which earlier releases accept. Throws `InvalidToken`. */
+function appClaimsOf({ claims = {} }: IssueOptions): Pick<TokenClaims, 'claims'> {
+  if (!isPlainObject(claims) || !isJson(claims, CLAIM_LEVELS_MAX))
+    throw invalidToken(`claims must be an object of JSON values, at most ${CLAIM_LEVELS_MAX} levels deep`);
+  return JSON.stringify(claims) === '{}' ? {} : { claims };
+}
+
+const isPlainObject = (value: unknown): value is object =>
+  typeof value === 'object' && value !== null && [Object.prototype, null].includes(Object.getPrototypeOf(value));
+
+/** False for what JSON would change, such as a Date, a Set or NaN. An undefined property is left out. */
+function isJson(value: unknown, levelsLeft: number): boolean {
+  if (value === null || typeof value === 'string' || typeof value === 'boolean' || Number.isFinite(value)) return true;
+  if (levelsLeft === 0) return false;
+  if (Array.isArray(value)) return value.every((item) => isJson(item, levelsLeft - 1));
+  return (
+    isPlainObject(value) && Object.values(value).every((item) => item === undefined || isJson(item, levelsLeft - 1))
+  );
 }
 
 function isSpaceRight(right: unknown): boolean {

@@ -16,8 +16,9 @@
  *     one byte per prefix (1 if it is writable) · user · issue time (in ms) · quota (in bytes plus 1, 0 for none) ·
  *     number of spaces · per space: flags (1 writable, 2 a name prefix) and the name · if there are any, `spacesMax`
  *
- * A token that names spaces may have no prefixes. The text still begins with `ht1_`, so a node that knows only version 1
- * reports the version as the reason for its refusal.
+ * A token that names spaces may have no prefixes. A user token with the application's own claims has version 3, and ends
+ * with those as JSON text. The text always begins with `ht1_`, so a node that does not know a version reports that as
+ * the reason for its refusal.
  *
  * A member can derive any token's secret from its claims, so verifying a token needs no stored state except
  * revocations. Changing a claim invalidates the secret. The claims are public: a leaf sends them before it proves that
@@ -32,7 +33,7 @@
  */
 import { concat, decodeUtf8, Reader, Writer } from '../../crdts/bytes.ts';
 import { HearsayError } from '../../crdts/error.ts';
-import type { SpaceRight } from '../cluster/grants.ts';
+import type { AppClaims, SpaceRight } from '../cluster/grants.ts';
 import { hex, unhex } from '../protocol/terms.ts';
 import { fromBase64Url, toBase64Url } from '../system/base64url.ts';
 import { hide } from './hide.ts';
@@ -54,7 +55,7 @@ export interface TokenClaims {
   readonly writable?: readonly string[];
   /** The application's id of the user who holds the token. */
   readonly user?: string;
-  /** When the token was issued, as wall-clock time. Every version 2 token has it. */
+  /** When the token was issued, as wall-clock time. Every user token has it. */
   readonly issuedMs?: number;
   /** The size quota of the token's holder. */
   readonly quotaBytes?: number;
@@ -62,6 +63,8 @@ export interface TokenClaims {
   readonly spaces?: readonly SpaceRight[];
   /** How many spaces each member creates for the user. Present with `spaces`. */
   readonly spacesMax?: number;
+  /** The application's own claims. Absent if there are none. */
+  readonly claims?: AppClaims;
 }
 
 /** The same as the limit on a leaf's interests. Each prefix is checked for every record. */
@@ -139,7 +142,8 @@ export function newClaims(wanted: TokenClaims): [TokenClaims, Uint8Array] {
   const { id, mode, expiresMs } = wanted;
   const prefixes = [...new Set(wanted.prefixes)].toSorted();
   const expiresS = expiresMs === null ? 0 : Math.ceil(expiresMs / 1000);
-  const isNew = (wanted.writable ?? wanted.issuedMs ?? wanted.quotaBytes ?? wanted.spaces) !== undefined;
+  const isNew =
+    (wanted.writable ?? wanted.issuedMs ?? wanted.quotaBytes ?? wanted.spaces ?? wanted.claims) !== undefined;
   // Version 1 cannot hold these claims, and would grant more without them.
   if (isNew && wanted.user === undefined) throw invalidToken('these claims need a user');
   const idDigits = wanted.user === undefined ? 16 : 24;
@@ -151,7 +155,7 @@ export function newClaims(wanted: TokenClaims): [TokenClaims, Uint8Array] {
   const bytes = encodeClaims({ ...wanted, expiresMs: expiresS * 1000, prefixes });
   if (bytes.length > CLAIMS_BYTES_MAX) {
     throw invalidToken(
-      `the prefixes and names are too long (${bytes.length} bytes of claims, limit ${CLAIMS_BYTES_MAX})`,
+      `the prefixes, names and claims are too long (${bytes.length} bytes, limit ${CLAIMS_BYTES_MAX})`,
     );
   }
   return [decodeClaims(bytes), bytes];
@@ -179,7 +183,7 @@ function parseClaims(bytes: Uint8Array): TokenClaims {
 
 function readClaims(reader: Reader): TokenClaims {
   const version = reader.byte();
-  if (version !== 1 && version !== 2) throw invalidToken(`it has version ${version}, but this node supports 1 and 2`);
+  if (version < 1 || version > 3) throw invalidToken(`it has version ${version}, but this node supports 1 to 3`);
   const id = hex(reader.bytes(version === 1 ? 8 : 12));
   const mode = TOKEN_MODES[reader.byte()] ?? 'none';
   const expiresS = reader.varint();
@@ -191,7 +195,21 @@ function readClaims(reader: Reader): TokenClaims {
     (ofUser && (expiresS === 0 || mode !== (ofUser.writable.length > 0 ? 'write' : 'read')))
   )
     throw invalidToken('its claims are invalid');
-  return { id, mode, expiresMs: expiresS === 0 ? null : expiresS * 1000, prefixes, ...ofUser };
+  return {
+    id,
+    mode,
+    expiresMs: expiresS === 0 ? null : expiresS * 1000,
+    prefixes,
+    ...ofUser,
+    ...(version === 3 && { claims: readAppClaims(reader) }),
+  };
+}
+
+/** The result is frozen, because every rule on a link gets the same object. */
+function readAppClaims(reader: Reader): AppClaims {
+  const text = decodeUtf8(reader.blob());
+  if (!text.startsWith('{')) throw invalidToken('its claims are invalid');
+  return JSON.parse(text, (_, value: unknown) => Object.freeze(value)) as AppClaims;
 }
 
 type UserClaims = Partial<TokenClaims> & { readonly writable: readonly string[] };
@@ -217,7 +235,7 @@ function readUserClaims(reader: Reader, prefixes: readonly string[]): UserClaims
 function encodeClaims(claims: TokenClaims): Uint8Array {
   const { id, mode, expiresMs, prefixes, writable = [], user, issuedMs = 0, quotaBytes = -1, spaces = [] } = claims;
   const writer = new Writer();
-  writer.byte(user === undefined ? 1 : 2);
+  writer.byte(user === undefined ? 1 : claims.claims === undefined ? 2 : 3);
   writer.bytes(unhex(id));
   writer.byte(TOKEN_MODES.indexOf(mode));
   writer.varint((expiresMs ?? 0) / 1000);
@@ -234,6 +252,7 @@ function encodeClaims(claims: TokenClaims): Uint8Array {
       writer.blob(encoder.encode(right.prefix ?? right.name));
     }
     if (spaces.length > 0) writer.varint(claims.spacesMax ?? 0);
+    if (claims.claims !== undefined) writer.blob(encoder.encode(JSON.stringify(claims.claims)));
   }
   return writer.finish();
 }

@@ -68,6 +68,8 @@ export interface IssueOptions {
     | undefined;
   /** How many spaces each member creates for this user, 0–10,000. Default: 100. */
   readonly spacesMax?: number | undefined;
+  /** Your own claims for write rules, as a JSON object such as `{ role: 'admin' }`. The user can read them. */
+  readonly claims?: { readonly [name: string]: unknown } | undefined;
 }
 
 /** The operator's calls, as in `store.agreement`. Each resolves to the status, and all but `status` need mode admin. */

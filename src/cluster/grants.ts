@@ -62,7 +62,7 @@ export interface Grant {
   readonly writable?: readonly string[];
   /** The application's id of the user who holds the token. */
   readonly user?: string;
-  /** When the token was issued, as wall-clock time. Every version 2 token has it. */
+  /** When the token was issued, as wall-clock time. Every user token has it. */
   readonly issuedMs?: number;
   /** The size quota of the token's holder. */
   readonly quotaBytes?: number;
@@ -70,7 +70,12 @@ export interface Grant {
   readonly spaces?: readonly SpaceRight[];
   /** How many spaces each member creates for the user. Present with `spaces`. */
   readonly spacesMax?: number;
+  /** The application's own claims. Absent if there are none. */
+  readonly claims?: AppClaims;
 }
+
+/** What an application says about a user in their token, such as `{ role: 'admin' }`. The values are JSON. */
+export type AppClaims = { readonly [name: string]: unknown };
 
 /** A right to all keys of one space, or of every space whose name starts with `prefix`. `write` includes reading. */
 export type SpaceRight = { readonly mode: 'read' | 'write' } & (

@@ -109,6 +109,19 @@ test('of the tokens that name no spaces, only an admin token covers them', () =>
   expect(grantIn(FIXTURE_CLAIMS, 'team:7/')).toBeNull();
 });
 
+test("only a token with the app's own claims has version 3, and they are signed", () => {
+  for (const claims of [undefined, {}, { role: undefined }])
+    expect(parseToken(issueToken(key, { ...ANN, claims })).claimBytes[0]).toBe(2);
+  const claims = { role: 'user', 7: [1.5, null, '\ud800'] };
+  const text = issueToken(key, { ...ANN, spaces: SPACES, claims });
+  expect(parseToken(text).claimBytes[0]).toBe(3);
+  expect(grantIn(verifyToken(text, key, valid), 'team:7')?.claims).toEqual(claims);
+  const edited = Buffer.from(text.slice(4), 'base64url').toString('latin1').replace('"user"', '"root"');
+  const forged = `ht1_${Buffer.from(edited, 'latin1').toString('base64url')}`;
+  expect(parseToken(forged).claims.claims).toMatchObject({ role: 'root' });
+  expect(codeThrown(() => verifyToken(forged, key, valid))).toBe('InvalidToken');
+});
+
 test('a token without a user stays version 1, and cannot have version 2 claims', () => {
   const claims = { mode: 'write', prefixes: ['a', 'b'], expiresMs: null } as const;
   expect(createToken(key, claims).claimBytes[0]).toBe(1);
@@ -138,6 +151,11 @@ test.each<[string, object]>([
   ['a string as a space', { spaces: ['a'] }],
   ['101 spaces', { spaces: Array.from({ length: 101 }, () => SPACES[0]) }],
   ['a negative spacesMax', { spaces: SPACES, spacesMax: -1 }],
+  ['claims that are no object', { claims: ['admin'] }],
+  ['null as the claims', { claims: null }],
+  ['a claim that JSON would change', { claims: { since: new Date(0) } }],
+  ['a claim that is too deep', { claims: { deep: [[[[[[[[1]]]]]]]] } }],
+  ['claims that are too long', { claims: { text: 'x'.repeat(4096) } }],
   ['a misspelled option', { quota: 5 }],
 ])('a token cannot be issued with %s', (_, wrong) => {
   expect(codeThrown(() => issueToken(key, { ...ANN, ...wrong } as IssueOptions))).toBe('InvalidToken');

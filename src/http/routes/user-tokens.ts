@@ -27,6 +27,7 @@ export const USER_TOKEN_ROUTES: readonly Route[] = [
         ...integer(0, SPACES_MAX.max),
         description: 'How many spaces each member creates for the user. Default: 100.',
       },
+      'claims?': { type: 'object', description: "The application's own claims, such as a role. Write rules get them." },
     }),
     answer: json(object({ token: TEXT, id: TEXT, user: TEXT, expiresMs: NUMBER })),
     codes: ['InvalidToken', 'KeyMissing'],
