@@ -86,7 +86,9 @@ export type {
 export type { DetectorOptions } from './cluster/detector.ts';
 export type { MemberEntry, MemberStatus } from './cluster/membership.ts';
 export type { ListedToken, TokenEntry } from './cluster/tokens.ts';
-export type { ProposedWrite, Rule } from './replica/rules/rule.ts';
+export type { SpaceReader } from './replica/rules/reader.ts';
+export type { AnyRule, BatchRule, ProposedWrite, ReadingRule, Rule } from './replica/rules/rule.ts';
+export type { AppClaims } from './cluster/grants.ts';
 export type { Receipt, ReplicatedOptions, Replication, Write } from './node/write.ts';
 export { type Compacted, compact, type CompactOptions } from './backup/compact.ts';
 export type { Lost } from './backup/salvage.ts';

@@ -63,6 +63,11 @@ export class ConsistentView {
     return this.#images.size > 0 || this.#isIncomplete;
   }
 
+  /** True if some record has changed without an image. */
+  get isIncomplete(): boolean {
+    return this.#isIncomplete;
+  }
+
   // ---------------------------------------------------------------- reading
 
   entries(path: Path): readonly Entry[] {

@@ -59,15 +59,25 @@ export class Hub {
     this.#held.delete(cursor);
   }
 
-  #step(paths: readonly Path[] | null): void {
+  /** Notes what a write rule reads ahead of the next step. It wakes nobody: that step does. */
+  noteBypassed(): void {
+    const paths = this.source.takeBypassed();
+    if (paths?.length !== 0) this.#note(paths);
+  }
+
+  #note(paths: readonly Path[] | null, due?: Set<() => void>): void {
     const dropped = paths === null ? this.#log.length + 1 : this.#log.length - LOG_PATHS;
     if (paths === null || dropped > LOG_PATHS) {
       this.#start += dropped;
       this.#log = this.#log.slice(dropped);
     }
     for (const path of paths ?? []) this.#log.push(path);
-    if (paths === null) for (const cursor of this.#held) cursor.add(null, this.#due);
-    else for (const [cursor, own] of this.#index.match(paths)) cursor.add(own, this.#due);
+    if (paths === null) for (const cursor of this.#held) cursor.add(null, due);
+    else for (const [cursor, own] of this.#index.match(paths)) cursor.add(own, due);
+  }
+
+  #step(paths: readonly Path[] | null): void {
+    this.#note(paths, this.#due);
     // A listener has written. The loop that called it continues with the new step.
     if (this.#isWaking) return;
     this.#isWaking = true;
@@ -99,6 +109,7 @@ export class Cursor {
    * time, after `apply` has thrown, and when the changes are not known.
    */
   pull(apply: (paths: ReadonlySet<Path> | null) => void): void {
+    this.#hub.noteBypassed();
     this.#catchUp();
     const paths = this.#pending;
     if (paths?.size === 0) return;

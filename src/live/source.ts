@@ -6,6 +6,9 @@
  *
  * Listeners may write, so they are never called while the store is in the middle of its own work. A step for anything
  * but a local write runs in a microtask.
+ *
+ * A write rule runs in the middle of that work, and must see the batches that were joined just before. So inside a rule,
+ * reads bypass the view.
  */
 import type { Edit, Engine } from '../../crdts/engine.ts';
 import { HearsayError } from '../../crdts/error.ts';
@@ -31,8 +34,12 @@ export type WriteListener = (before: ReadonlyMap<Path, readonly Entry[]>) => voi
 const POLL_MS = 250;
 /** If more records expire in one interval, the step does not list them. */
 const EXPIRED_MAX = 10_000;
+/** If this many records change between two reads of a rule, live values are read again whole. */
+const BYPASSED_MAX = 10_000;
 /** An empty store counts as loading for this long while no data has arrived. */
 export const FIRST_DATA_MS = 3_000;
+
+const NO_PATHS: readonly Path[] = [];
 
 export const hostOf = (owner: object): WritingHost => (owner as { host: WritingHost }).host;
 
@@ -72,6 +79,8 @@ export class Source implements Observer {
   #timer: Timer | undefined;
   /** Expiries up to this wall clock time have been reported. */
   #expiredMs = 0;
+  /** Set while live values hold what a rule has read: the paths that have changed since its last read. */
+  #sinceRule: Set<Path> | undefined;
 
   constructor(store: Store) {
     this.store = store;
@@ -125,12 +134,30 @@ export class Source implements Observer {
 
   /** Reads a record of the view. */
   entries(path: Path): readonly Entry[] {
-    return this.#view.entries(path);
+    return (this.#isInRule ? this.#host : this.#view).entries(path);
   }
 
   /** Reads a range of the view, like `Host.scan`. */
   scan(start: Path, end: Path, reverse?: boolean): Records {
-    return this.#view.scan(start, end, reverse);
+    return (this.#isInRule ? this.#host : this.#view).scan(start, end, reverse);
+  }
+
+  get #isInRule(): boolean {
+    return this.#host.slot?.observed?.rules?.isJudging === true;
+  }
+
+  /**
+   * Returns the paths that read differently than at the last call, although no step has said so, because a rule has
+   * begun or ended. Returns null if any may. Call it before using anything that was read earlier.
+   */
+  takeBypassed(): readonly Path[] | null {
+    const since = this.#sinceRule;
+    const isInRule = this.#isInRule;
+    if (!isInRule && since === undefined) return NO_PATHS;
+    this.#sinceRule = isInRule ? new Set() : undefined;
+    if (since?.size === BYPASSED_MAX) return null;
+    if (isInRule && since !== undefined) return [...since];
+    return this.#view.isIncomplete ? null : [...(since ?? []), ...Array.from(this.#view.images, ([path]) => path)];
   }
 
   /** Calls `listener` after each step of the view. Returns a function that stops it. */
@@ -220,6 +247,7 @@ export class Source implements Observer {
       changing: (path, isPrefix) => {
         const isUnseen = this.#view.wait.isLoading && this.#stepListeners.size === 0;
         if (!this.isWriting && !isUnseen) this.#view.changing(path, isPrefix);
+        if (this.#sinceRule !== undefined && this.#sinceRule.size < BYPASSED_MAX) this.#sinceRule.add(path);
       },
       loading: () => {
         this.#isMirrorBusy = true;

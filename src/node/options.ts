@@ -9,7 +9,7 @@ import { syncUrl } from '../transport/sync-url.ts';
 import type { ClusterKey } from '../auth/key.ts';
 import type { Token } from '../auth/token.ts';
 import type { JournalBounds } from '../inspect/journal.ts';
-import type { Rule } from '../replica/rules/rule.ts';
+import type { AnyRule } from '../replica/rules/rule.ts';
 import { NAME_CHARS_MAX } from '../protocol/messages.ts';
 import type { Pace, Role } from '../protocol/terms.ts';
 import { type Level, requiredCount } from '../quorum/levels.ts';
@@ -128,7 +128,7 @@ export interface OpenOptions {
    * Members only: write rules. Each write from a leaf or over HTTP must be allowed by all of them, or its whole batch is
    * refused. The writes of members' own programs are not checked. Give every member the same rules.
    */
-  readonly validate?: Rule | readonly Rule[] | undefined;
+  readonly validate?: AnyRule | readonly AnyRule[] | undefined;
   /**
    * Failure detector settings: the heartbeat interval, and when a member becomes suspect or down
    * (docs/internals/FAILURE-DETECTION.md). A preset (`lan`, `fast` or `wan`), or individual values that override `lan`.

@@ -194,6 +194,7 @@ export class Components extends Inputs {
     links: this.links,
     tombstones: this.tombstones,
     writing: this.writing,
+    shown: (path, row) => this.removals.notes.shown(path, row),
     isEphemeral: this.options.isEphemeral ?? false,
     baseIntervals: this.options.baseIntervals,
     now: () => this.now,

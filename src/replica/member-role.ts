@@ -29,7 +29,7 @@ import { checkIsMember } from './leaves.ts';
 import { Parking } from './parking.ts';
 import type { Peer } from './peer.ts';
 import type { RoleHooks, RoleMessage, RoleParts } from './role.ts';
-import type { Rule } from './rules/rule.ts';
+import type { AnyRule } from './rules/rule.ts';
 import { Rules } from './rules/rules.ts';
 import { Vouching } from './vouching.ts';
 import { WallClock } from './wall-clock.ts';
@@ -47,11 +47,11 @@ export class MemberRole implements RoleHooks {
   readonly #vouching: Vouching;
   readonly #accounts: Accounts = new Map();
 
-  constructor(parts: RoleParts, rules: readonly Rule[]) {
+  constructor(parts: RoleParts, rules: readonly AnyRule[]) {
     const { core, links, now, writing } = parts;
     this.#parts = parts;
     this.#core = core;
-    this.rules = new Rules({ core, now, links, writing }, rules);
+    this.rules = new Rules({ core, now, links, writing, shown: parts.shown }, rules);
     this.expiryTurns = new ExpiryTurns(core);
     this.wallClock = new WallClock(core);
     this.#baseMaker = new BaseMaker(core, (edit) => writing.applyWhole([edit]), parts.baseIntervals);

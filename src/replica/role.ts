@@ -20,7 +20,7 @@ import type { Contents } from './contents.ts';
 import type { ExpiryTurns } from './expiry-turns.ts';
 import type { Links } from './links.ts';
 import type { Peer } from './peer.ts';
-import type { Rules } from './rules/rules.ts';
+import type { Rules, RulesParts } from './rules/rules.ts';
 import type { WallClock } from './wall-clock.ts';
 import type { WriterIds } from './writer-ids.ts';
 import type { Writing } from './writing.ts';
@@ -32,6 +32,7 @@ export interface RoleParts {
   readonly links: Links;
   readonly tombstones: Tombstones;
   readonly writing: Writing;
+  readonly shown: RulesParts['shown'];
   /** See `ReplicaOptions`. */
   readonly isEphemeral: boolean;
   readonly baseIntervals: number | undefined;

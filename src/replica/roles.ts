@@ -9,12 +9,12 @@ import { LeafRole } from './leaf-role.ts';
 import { MemberRole } from './member-role.ts';
 import type { Peer } from './peer.ts';
 import type { RoleMaker, RoleParts } from './role.ts';
-import type { Rule } from './rules/rule.ts';
+import type { AnyRule } from './rules/rule.ts';
 import { WallClock } from './wall-clock.ts';
 
 /** Creates the role that `ReplicaOptions.role` names. A member applies these write rules. */
 export const roleInNodeWith =
-  (rules: readonly Rule[]): RoleMaker =>
+  (rules: readonly AnyRule[]): RoleMaker =>
   (parts) =>
     parts.core.role === 'member' ? new MemberRole(parts, rules) : new MonitoringLeafRole(parts);
 

@@ -26,6 +26,8 @@ export interface Observer {
 export interface Observed {
   readonly engine: Engine;
   readonly isDoubtful?: boolean;
+  /** A member's write rules. */
+  readonly rules?: { readonly isJudging: boolean } | undefined;
 }
 
 /** The storage of a mirror. */

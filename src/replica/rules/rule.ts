@@ -7,10 +7,11 @@ import { decodeValue, registerValue } from '../../../crdts/types/register.ts';
 import { isOn } from '../../../crdts/types/toggle.ts';
 import type { Value } from '../../../crdts/value.ts';
 import type { Grant } from '../../cluster/grants.ts';
+import type { SpaceReader } from './reader.ts';
 
 /** A change of one register, counter, flag or set element, or of a document. */
 export interface ProposedWrite {
-  /** The claims of the writer's token. Null if the writer has none. */
+  /** The writer's token, with its `user` and the app's own `claims`. Null if the writer has none. */
   readonly token: Grant | null;
   /** The name of the space. Absent in the default space. */
   readonly space?: string;
@@ -33,6 +34,36 @@ export interface ProposedWrite {
 
 /** Returns true to allow the write. Returns false, or the reason as text, to refuse it. It must be synchronous. */
 export type Rule = (write: ProposedWrite) => boolean | string;
+
+/** A rule that also reads the space that it judges, as it is before the write's batch. */
+export type ReadingRule = (write: ProposedWrite, reader: SpaceReader) => boolean | string;
+
+/** A rule that judges several records together. `rowRules` in `hearsay/collections` returns one. */
+export interface BatchRule {
+  /** Internal. Yields questions about the batch. The first answer that is not `true` refuses it. */
+  judgeBatch(batch: ProposedBatch): Iterable<Question>;
+}
+
+/** What the option `validate` takes. */
+export type AnyRule = ReadingRule | BatchRule;
+
+export const isRule = (rule: unknown): rule is AnyRule =>
+  typeof rule === 'function' || typeof (rule as Partial<BatchRule> | null)?.judgeBatch === 'function';
+
+export interface ProposedBatch {
+  readonly token: Grant | null;
+  /** Undefined in the default space. */
+  readonly space: string | undefined;
+  readonly changes: readonly Change[];
+  readonly reader: SpaceReader;
+}
+
+export interface Question {
+  /** The record that a refusal names. */
+  readonly path: Path;
+  /** Answers like a `Rule`. It is called before the next question is taken. */
+  readonly ask: () => unknown;
+}
 
 /** What a write would do to one record. */
 export interface Change {

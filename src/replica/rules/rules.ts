@@ -10,7 +10,7 @@ import { Clock, clockOf } from '../../../crdts/clock.ts';
 import type { Actor, Dot } from '../../../crdts/dot.ts';
 import type { Edit } from '../../../crdts/engine.ts';
 import { HearsayError } from '../../../crdts/error.ts';
-import { type Path, SYSTEM } from '../../../crdts/path.ts';
+import { nameAt, type Path, SYSTEM } from '../../../crdts/path.ts';
 import { type Entry, ofKind, type Row } from '../../../crdts/record.ts';
 import type { Grant } from '../../cluster/grants.ts';
 import { NOTICES } from '../../cluster/notices.ts';
@@ -23,7 +23,16 @@ import { LinkGate } from './gate.ts';
 import { isNote, Notes, type Write } from './notes.ts';
 import { Notices } from './notices.ts';
 import { bytesOf, Usage } from './quota.ts';
-import { type Change, isCounter, type ProposedWrite, type Refusal, type Rule, writesOf } from './rule.ts';
+import { readerOf, type RecordSource, type StoredRecord } from './reader.ts';
+import {
+  type AnyRule,
+  type Change,
+  isCounter,
+  type ProposedBatch,
+  type Question,
+  type Refusal,
+  writesOf,
+} from './rule.ts';
 import { type AddAll, except, type Meeting, ValueCorrections } from './values.ts';
 
 /** Longer reasons are cut. */
@@ -40,12 +49,15 @@ export interface RulesParts {
   readonly now: () => Now;
   readonly links: Pick<Links, 'parking'>;
   readonly writing: { readonly apply: Write; readonly addAll: AddAll; ensureActor(): void };
+  /** See `RemovalNotes.shown`. */
+  readonly shown: (path: Path, row: Row) => readonly Entry[];
 }
 
 export class Rules {
   readonly #core: Core;
   readonly #parts: RulesParts;
-  readonly #rules: readonly Rule[];
+  readonly #rules: readonly AnyRule[];
+  readonly #records: RecordSource;
   readonly #notes: Notes;
   readonly #values: ValueCorrections;
   readonly #counters: CounterCorrections;
@@ -54,9 +66,10 @@ export class Rules {
   /** The gates that hold records. */
   readonly #holding = new Set<LinkGate>();
   #hasNotes: boolean | undefined;
+  #isJudging = false;
 
-  constructor(parts: RulesParts, rules: readonly Rule[] = []) {
-    const { core, now, writing } = parts;
+  constructor(parts: RulesParts, rules: readonly AnyRule[] = []) {
+    const { core, now, writing, shown } = parts;
     const write: Write = (edit, time) => {
       writing.ensureActor();
       writing.apply(edit, time);
@@ -65,6 +78,12 @@ export class Rules {
     this.#core = core;
     this.#parts = parts;
     this.#rules = rules;
+    this.#records = {
+      entries: (path) => shown(path, core.engine.read(path)),
+      *scan(start, end, reverse) {
+        for (const [path, row] of core.engine.rows(start, end, reverse)) yield [path, shown(path, row)];
+      },
+    };
     this.#notes = new Notes(core.engine, write, wallMs);
     this.#values = new ValueCorrections(core.engine, this.#notes, write, (...values) => writing.addAll(...values));
     this.#counters = new CounterCorrections(core.engine, this.#notes, write);
@@ -102,40 +121,55 @@ export class Rules {
 
   // ---------------------------------------------------------------- judging
 
+  /** True while a rule runs. Live values then read the replica itself, not their consistent view of it. */
+  get isJudging(): boolean {
+    return this.#isJudging;
+  }
+
   /** Returns null if the whole batch is allowed. */
   judge(changes: readonly Change[], token: Grant | null): Refusal | null {
-    const { wallMs } = this.#parts.now();
-    const space = this.#core.space?.name;
-    for (const change of this.#rules.length === 0 ? [] : changes) {
-      const outcome = this.hasNotes && isCounter(change.path) ? this.#counters.settled(change) : change;
-      for (const write of writesOf(outcome, token, wallMs)) {
-        const reason = this.#ask(space === undefined ? write : { ...write, space });
-        if (reason !== null) return { path: change.path, key: write.key, reason };
-      }
-    }
-    return token?.quotaBytes === undefined ? null : this.#checkQuota(changes, token, token.quotaBytes);
+    const refusal = this.#rules.length === 0 ? null : this.#askRules(changes, token);
+    if (refusal !== null || token?.quotaBytes === undefined) return refusal;
+    return this.#checkQuota(changes, token, token.quotaBytes);
   }
 
   /** ⚑ refusal-closed: only `true` allows a write. */
-  #ask(write: ProposedWrite): string | null {
+  #askRules(given: readonly Change[], token: Grant | null): Refusal | null {
+    if (given[0] === undefined) return null;
+    const changes = given.map((each) => (this.hasNotes && isCounter(each.path) ? this.#counters.settled(each) : each));
+    const changed = (): StoredRecord[] => changes.map(({ path, after }) => [path, after]);
+    const reader = readerOf(this.#records, changed, this.#parts.now().wallMs);
+    let { path } = given[0];
+    this.#isJudging = true;
     try {
-      for (const rule of this.#rules) {
-        const answer: unknown = rule(write);
-        if (answer === true) continue;
-        if (answer === false || answer === '') return 'A write rule does not allow this.';
-        if (typeof answer === 'string') return answer.slice(0, REASON_CHARACTERS_MAX).replace(/\p{Cs}/gu, '?');
-        const { then } = Object(answer) as { then?: unknown };
-        if (typeof then !== 'function') throw new TypeError('A rule must return true, false or a reason as text.');
-        then.call(answer, null, () => {});
-        throw new TypeError('A rule must be synchronous, but it returned a promise.');
+      for (const question of this.#questionsOf({ token, space: this.#core.space?.name, changes, reader })) {
+        ({ path } = question);
+        const reason = reasonIn(question.ask());
+        if (reason !== null) return { path, key: nameAt(path, 0), reason };
       }
       return null;
     } catch (error) {
+      const key = nameAt(path, 0);
       const reason = error instanceof Error ? (error.stack ?? error.message) : typeof error === 'string' ? error : '';
       this.#core.count('rules: failed');
-      this.#core.log('error', 'a write rule failed; the write is refused', { key: write.key, reason });
-      return FAILED;
+      this.#core.log('error', 'a write rule failed; the write is refused', { key, reason });
+      return { path, key, reason: FAILED };
+    } finally {
+      this.#isJudging = false;
     }
+  }
+
+  /** The rules per record come first, so a rule for the batch sees only records that they allow. */
+  *#questionsOf(batch: ProposedBatch): Generator<Question> {
+    const { token, space, changes, reader } = batch;
+    const perRecord = this.#rules.filter((rule) => typeof rule === 'function');
+    for (const change of perRecord.length === 0 ? [] : changes) {
+      for (const each of writesOf(change, token, reader.records.nowMs())) {
+        const write = space === undefined ? each : { ...each, space };
+        for (const rule of perRecord) yield { path: change.path, ask: () => rule(write, reader) };
+      }
+    }
+    for (const rule of this.#rules) if (typeof rule !== 'function') yield* rule.judgeBatch(batch);
   }
 
   /** A batch that does not grow is always allowed, so that a user can make room. */
@@ -143,9 +177,8 @@ export class Rules {
     let growth = 0;
     for (const { path, before, after } of changes) growth += bytesOf(path, after) - bytesOf(path, before);
     if (growth <= 0 || this.#usage.of(token, quota) + growth <= quota) return null;
-    const [first] = changes as [Change];
-    const [{ key }] = writesOf(first, token, 0) as [ProposedWrite];
-    return { path: first.path, key, reason: `The quota of ${quota} bytes would be exceeded. Delete some data.` };
+    const [{ path }] = changes as [Change];
+    return { path, key: nameAt(path, 0), reason: `The quota of ${quota} bytes would be exceeded. Delete some data.` };
   }
 
   /** Judges edits that this member is about to apply for a client. Throws `WriteRefused`. */
@@ -219,4 +252,15 @@ export class Rules {
   originalOf(entry: Entry): Dot | undefined {
     return this.#notes.copyAt(entry)?.original;
   }
+}
+
+/** Returns null if the answer of a rule allows the write. Throws if it is no valid answer. */
+function reasonIn(answer: unknown): string | null {
+  if (answer === true) return null;
+  if (answer === false || answer === '') return 'A write rule does not allow this.';
+  if (typeof answer === 'string') return answer.slice(0, REASON_CHARACTERS_MAX).replace(/\p{Cs}/gu, '?');
+  const { then } = Object(answer) as { then?: unknown };
+  if (typeof then !== 'function') throw new TypeError('A rule must return true, false or a reason as text.');
+  then.call(answer, null, () => {});
+  throw new TypeError('A rule must be synchronous, but it returned a promise.');
 }
