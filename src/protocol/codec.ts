@@ -40,6 +40,7 @@ const RESTS = 64;
 const AGREES = 128;
 const READS_SPACES = 256;
 const HAS_SPACES = 512;
+const KEEPS_REFUSALS = 1024;
 
 const CODES = {
   hello: 1,
@@ -71,6 +72,7 @@ const CODES = {
   'seat-left': 27,
   arrived: 28,
   linked: 29,
+  refusal: 30,
 } as const satisfies Record<Message['type'], number>;
 
 export const MESSAGE_TYPES = Object.keys(CODES) as readonly Message['type'][];
@@ -104,6 +106,7 @@ function itemsOf(m: Message): unknown[] {
           (m.hasSpaces ? HAS_SPACES : 0) +
           (m.readsPartial ? READS_PARTIAL : 0) +
           (m.hasKeys ? HAS_KEYS : 0) +
+          (m.keepsRefusals ? KEEPS_REFUSALS : 0) +
           (m.readsSketches ? READS_SKETCHES : 0),
         m.actor,
         m.nonce,
@@ -134,6 +137,7 @@ function itemsOf(m: Message): unknown[] {
     case 'named':
     case 'ask-stable':
     case 'stable':
+    case 'refusal':
       return [m.shard, m.dots];
     case 'check':
       return [m.shard, m.clockHash, m.fingerprint];
@@ -288,6 +292,7 @@ function readHello(items: Items): Hello {
     ...((flags & READS_SPACES) !== 0 && { readsSpaces: true }),
     ...((flags & HAS_SPACES) !== 0 && { hasSpaces: true }),
     ...((flags & HAS_KEYS) !== 0 && { hasKeys: true }),
+    ...((flags & KEEPS_REFUSALS) !== 0 && { keepsRefusals: true }),
     ...((flags & READS_SKETCHES) !== 0 && { readsSketches: true }),
   };
 }
@@ -345,6 +350,7 @@ function read(type: Message['type'], items: Items): Message {
     case 'named':
     case 'ask-stable':
     case 'stable':
+    case 'refusal':
       return { type, shard: items.count(), dots: items.bytes() };
     case 'check':
       return { type, shard: items.count(), clockHash: items.bytes(8), fingerprint: items.bytesOrEmpty(16) };

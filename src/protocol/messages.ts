@@ -92,6 +92,8 @@ export interface Hello {
   readonly hasSpaces?: true;
   /** Only with `isLone`: the sender holds keys, which would be merged into the cluster that it joins. */
   readonly hasKeys?: true;
+  /** The sender is a leaf that copies notices of refused writes to its own storage, and understands `refusal`. */
+  readonly keepsRefusals?: true;
 }
 
 /** Requests the peer's clock or GC watermarks, because the hashes differ. */
@@ -254,6 +256,13 @@ export interface Stable {
   readonly dots: Uint8Array;
 }
 
+/** From a member to a leaf: a write was refused. The leaf has the notice and the corrections once it has `dots`. */
+export interface RefusalAhead {
+  readonly type: 'refusal';
+  readonly shard: number;
+  readonly dots: Uint8Array;
+}
+
 /**
  * Requests the records with `start` <= path < `end` that have dots missing from the sender's clock, as advertised with
  * this message.
@@ -408,6 +417,7 @@ export type Message =
   | Heard
   | AskStable
   | Stable
+  | RefusalAhead
   | Buckets
   | Copies
   | Fetch

@@ -5,6 +5,7 @@
  *
  * An error in any of these steps closes the link, and affects nothing else.
  */
+import { Clock } from '../../crdts/clock.ts';
 import { HearsayError } from '../../crdts/error.ts';
 import { decodeFrame, type Frame } from '../protocol/codec.ts';
 import type { Message } from '../protocol/messages.ts';
@@ -92,6 +93,9 @@ function handle(parts: Components, peer: Peer, message: Message, number: number,
       return sender.arrived(message.upTo);
     case 'named':
       return sender.named(readClock(link, message.dots));
+    case 'refusal':
+      checkIsMember(link);
+      return (link.refusalDots ??= new Clock()).addAll(decodeClock(message.dots));
     case 'check':
       return parts.contents.checked(peer, message);
     case 'heard':

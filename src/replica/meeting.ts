@@ -133,6 +133,7 @@ export class Meeting {
       readsPartial: true,
       rests: true,
       ...(role === 'member' && { agrees: true, readsSpaces: true }),
+      ...(role === 'leaf' && { keepsRefusals: true }),
       ...(identity.hasSpaces && { hasSpaces: true }),
       ...(introduction.isLone && this.#hasKeys() && { hasKeys: true }),
     };
@@ -171,6 +172,7 @@ export class Meeting {
       readsGone: hello.readsGone === true,
       readsSketches: hello.readsSketches === true,
       readsPartial: hello.readsPartial === true,
+      keepsRefusals: hello.keepsRefusals === true,
     };
     const refused = this.#parts.leaves.admit(link);
     if (refused !== null) return this.hangUp(link, ...refused);

@@ -42,6 +42,8 @@ export interface PeerInfo {
   readonly readsSketches: boolean;
   /** See `Hello.readsPartial`. */
   readonly readsPartial: boolean;
+  /** See `Hello.keepsRefusals`. */
+  readonly keepsRefusals: boolean;
 }
 
 /** Whether a peer gets a writer's events only from here, and until when that is assumed. */
@@ -116,6 +118,10 @@ export class Link {
   rewrites: RewriteBudget | null = null;
   /** Bytes of records received from the peer. */
   taken = 0;
+
+  // src/replica/dispatch.ts
+  /** On a leaf: the dots that this member has announced with `refusal`. */
+  refusalDots: Clock | null = null;
 
   // src/spaces
   /** The link joins two members' copies of a space. */

@@ -1,6 +1,7 @@
 /**
  * A sync point: a fixed goal to wait for when syncing. It is reached when the connected peers have everything that this
- * replica had when the point was created, and this replica has everything that they had reported.
+ * replica had when the point was created, and this replica has everything that they had reported. A leaf
+ * also waits for the notices of those of its writes that were refused.
  *
  * The goal is fixed because waiting for equal clocks might never end: under constant writing, some replica always lacks
  * something.
@@ -16,6 +17,8 @@ export class SyncMark {
   readonly #mine: Clock;
   /** What each peer had and this replica lacked when the link was first checked. */
   readonly #theirs = new Map<Link, Clock>();
+  /** The refusals that each member had announced when it had all of `#mine`. */
+  readonly #refusals = new Map<Link, Clock | undefined>();
 
   constructor(core: Core, replicationBacklog: ReplicationBacklog) {
     this.#core = core;
@@ -37,6 +40,9 @@ export class SyncMark {
     this.#theirs.set(link, theirs);
     const { clock } = this.#core.engine;
     const isHere = clock.contains(theirs) || link.notToCome?.contains(theirs.minus(clock)) === true;
-    return isHere && this.#replicationBacklog.arePaid(link, this.#mine);
+    if (!isHere || !this.#replicationBacklog.arePaid(link, this.#mine)) return false;
+    if (!this.#refusals.has(link)) this.#refusals.set(link, link.refusalDots?.clone());
+    const refusals = this.#refusals.get(link);
+    return refusals === undefined || clock.contains(refusals);
   }
 }

@@ -230,6 +230,7 @@ function someMessages(): { name: string; number: number; message: Message }[] {
     ['heard', { type: 'heard', shard, told, heard: encodeHeard(BEA, 301, [ADA, CY]) }],
     ['ask-stable', { type: 'ask-stable', shard, dots }],
     ['stable', { type: 'stable', shard, dots }],
+    ['refusal', { type: 'refusal', shard, dots }],
     [
       'buckets',
       { type: 'buckets', shard, sums: Buffer.concat(Array.from({ length: 128 }, () => bytes(32))), isAnswer: true },
