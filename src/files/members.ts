@@ -14,7 +14,7 @@ const RETRY_MS_MIN = 20;
 const RETRY_MS_MAX = 1_000;
 
 export interface Wait {
-  /** How long to keep trying after the last chunk was transferred. */
+  /** How long to keep trying after a failure. Each chunk that is transferred with this object renews the time. */
   readonly timeoutMs: number;
   readonly signal: AbortSignal;
   /** Whether the file has been deleted or replaced, so that its contents will not become available. */
@@ -34,6 +34,8 @@ export class Members {
   #preferred: string | undefined;
   /** The token with which the channels were opened. */
   #tokenId: string | null | undefined;
+  /** When each transfer last made progress. Its chunks are separate attempts, which wait behind each other. */
+  readonly #progressMs = new WeakMap<Wait, number>();
 
   constructor(store: Store, access: FileAccess) {
     this.#store = store;
@@ -50,26 +52,34 @@ export class Members {
    */
   async attempt<T>(key: string, wait: Wait, work: (ask: AskMember) => Promise<T>): Promise<T> {
     const { timeoutMs, signal, isOutdated } = wait;
-    let movedMs = performance.now();
+    const progressed = (): void => void this.#progressMs.set(wait, performance.now());
+    let stalledMs = Number.NEGATIVE_INFINITY;
     for (let retryMs = RETRY_MS_MIN; ; retryMs = Math.min(2 * retryMs, RETRY_MS_MAX)) {
       let failure = new HearsayError('FileUnavailable', 'No member is connected.');
       signal.throwIfAborted();
       for (const route of this.#routes()) {
         try {
           const ask = this.#access.ask ?? this.#channelTo(route).ask;
-          return await work(async (request, bytes) => {
+          const result = await work(async (request, bytes) => {
             signal.throwIfAborted();
             const answer = await unlessAborted(ask(request, bytes), signal);
-            if (request.type === 'write') movedMs = performance.now();
+            if (request.type === 'write') progressed();
             if ('index' in request) this.#preferred = route.node;
             return answer;
           });
+          progressed();
+          return result;
         } catch (error) {
           if (signal.aborted || !this.#mayPass(error)) throw error;
           failure = error;
         }
       }
-      const leftMs = movedMs + timeoutMs - performance.now();
+      // The time that a working connection took does not count, however slow it was.
+      if (stalledMs <= (this.#progressMs.get(wait) ?? 0)) {
+        stalledMs = performance.now();
+        retryMs = RETRY_MS_MIN;
+      }
+      const leftMs = stalledMs + timeoutMs - performance.now();
       if (leftMs <= 0 || isOutdated?.() === true) throw finalError(key, failure);
       await pause(Math.min(retryMs, leftMs), signal);
     }
