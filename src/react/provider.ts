@@ -4,14 +4,26 @@
  * Invariant: the children render only with an open store, so every hook has its data in the first render. A store that
  * must be waited for is awaited in an effect. The server and hydration therefore both render the fallback, and agree.
  */
-import { createContext, createElement, type ReactNode, useContext, useEffect, useState } from 'react';
+import * as React from 'react';
+import {
+  createContext,
+  createElement,
+  type ReactNode,
+  useContext,
+  useEffect,
+  useInsertionEffect,
+  useMemo,
+  useState,
+} from 'react';
 import { HearsayError } from '../../crdts/error.ts';
 import type { Store } from '../store/store.ts';
+import { Opener } from './opener.ts';
 
 export interface StoreProviderProps {
   /**
    * - A function is called once, after the provider mounts, and never on a server. The provider closes that store when
-   *   it unmounts. A new function does not reopen the store; change the provider's `key` to do that.
+   *   it unmounts, but not while Suspense or `<Activity>` hides it. A new function does not reopen the store; change the
+   *   provider's `key` to do that.
    * - A store, or a promise of one, belongs to the caller, who closes it.
    */
   readonly store: Store | PromiseLike<Store> | (() => PromiseLike<Store>);
@@ -22,8 +34,11 @@ export interface StoreProviderProps {
 
 type Outcome = { readonly store: Store } | { readonly error: unknown };
 
-/** Stands for any function in a list of dependencies, because an inline function is new in every render. */
-const OPENER = Symbol('opener');
+/**
+ * Insertion effects are the only ones that last while <Activity> hides a component. React added it in 19.2. Earlier
+ * versions skip their cleanup if the component unmounts while it is suspended, so they must not hold the store there.
+ */
+const CAN_HIDE = 'Activity' in React;
 
 const StoreContext = createContext<Store | null>(null);
 
@@ -53,30 +68,27 @@ const isOpen = (given: StoreProviderProps['store']): given is Store => {
 
 /** Returns undefined while the store is opening. */
 function useOutcome(given: StoreProviderProps['store']): Outcome | undefined {
-  const source = typeof given === 'function' ? OPENER : given;
-  const [settled, setSettled] = useState<{ readonly source: unknown; readonly outcome: Outcome }>();
+  // An inline function is new in every render, so all functions in a row share one opener.
+  const lent = typeof given === 'function' ? undefined : given;
+  const opener = useMemo(() => new Opener(), [lent]);
+  const [settled, setSettled] = useState<Outcome & { readonly opener: Opener }>();
+  useInsertionEffect(() => (CAN_HIDE ? opener.hold() : undefined), [opener]);
   useEffect(() => {
     if (isOpen(given)) return undefined;
+    const release = opener.hold();
     let isOver = false;
-    const settle = (outcome: Outcome): void => void (isOver || setSettled({ source, outcome }));
-    // Strict Mode cancels its first run before this microtask. Opening twice would redeem an invitation twice.
-    const opening = Promise.resolve().then(() => (typeof given !== 'function' ? given : isOver ? undefined : given()));
-    opening.then(
+    const settle = (outcome: Outcome): void => {
+      if (!isOver) setSettled((before) => (before?.opener === opener ? before : { ...outcome, opener }));
+    };
+    (typeof given === 'function' ? opener.open(given) : Promise.resolve(given)).then(
       (store) => settle({ store: store as Store }),
       (error: unknown) => settle({ error }),
     );
     return () => {
       isOver = true;
-      if (source !== OPENER) return;
-      // A hidden <Activity> keeps its state, and must not return with a closed store.
-      setSettled(undefined);
-      // This runs after the cleanups of the children, which may still write.
-      opening.then(
-        (store) => store?.close().catch((error: unknown) => console.warn('hearsay: the store failed to close:', error)),
-        () => {},
-      );
+      release();
     };
-  }, [source]);
+  }, [opener]);
   if (isOpen(given)) return { store: given };
-  return settled?.source === source ? settled.outcome : undefined;
+  return settled?.opener === opener ? settled : undefined;
 }
