@@ -23,6 +23,7 @@ import { mkdir, open, readdir, rename, rm, rmdir, stat } from 'node:fs/promises'
 import { basename, dirname, join, resolve } from 'node:path';
 import { HearsayError } from '../../crdts/error.ts';
 import type { OrderedStore } from '../../crdts/store.ts';
+import { callListener } from '../system/listeners.ts';
 import { unpackView } from './agreement-view.ts';
 import {
   type BackupHeader,
@@ -270,7 +271,8 @@ async function build(
         // Backpressure: without waiting for the disk, the whole backup would pile up in memory.
         await storage.commit();
         signal?.throwIfAborted();
-        onProgress?.({ file, records: building.records + (spaces?.records ?? 0), bytes, bytesTotal });
+        const records = building.records + (spaces?.records ?? 0);
+        callListener('progress', () => onProgress?.({ file, records, bytes, bytesTotal }));
       };
       let isInSpaces = false;
       const counted = counting(chunksOf(file), (count) => (bytes += count));

@@ -322,13 +322,11 @@ export class PageStore extends Handles<Write> implements Shown {
   }
 
   on<Name extends keyof StoreEvents>(name: Name, listener: (...values: StoreEvents[Name]) => void): this {
-    if (name === 'status' && this.#at.emitter.count('status') === 0) this.#at.store?.on('status', this.#at.tellStatus);
     this.#at.emitter.on(name, listener);
     return this;
   }
 
   once<Name extends keyof StoreEvents>(name: Name, listener: (...values: StoreEvents[Name]) => void): this {
-    if (name === 'status' && this.#at.emitter.count('status') === 0) this.#at.store?.on('status', this.#at.tellStatus);
     this.#at.emitter.once(name, listener);
     return this;
   }

@@ -72,7 +72,7 @@ interface Elsewhere {
 export class TabCoordinator {
   /** The host for handles, wherever the store is. */
   readonly host = new MovingHost();
-  readonly emitter = new Emitter<StoreEvents>();
+  readonly emitter = new Emitter<StoreEvents>((name) => name === 'status' && this.#forwardStatus());
   /** Called with each presence message that the store receives. */
   hear: (word: PresenceWord) => void = () => {};
   /** Closes the page's store, because a tab destroys it. */
@@ -255,8 +255,8 @@ export class TabCoordinator {
     this.#following.end(error);
     this.#elsewhere?.watches.end(error);
     this.#election.end();
-    this.tellStatus();
-    this.emitter.emit('error', error);
+    this.#tellStatus();
+    this.emitter.emitSafely('error', error);
   }
 
   /**
@@ -314,12 +314,11 @@ export class TabCoordinator {
       coming.close();
     }
     const { host, node } = made as Required<typeof made>;
-    store.on('stranger', (sighting) => this.emitter.emit('stranger', sighting));
-    store.on('left', () => this.emitter.emit('left'));
+    store.on('stranger', (sighting) => this.emitter.emitSafely('stranger', sighting));
+    store.on('left', () => this.emitter.emitSafely('left'));
     // The message may come from a peer, this tab or another tab. In the last case it is delivered twice, and `Presence`
     // drops the duplicate.
     store.on('presence', (word) => this.hear(word));
-    if (this.emitter.count('status') > 0) store.on('status', this.tellStatus);
     const own = (made.own = new OwnWrites(host, this.#config.consistency, this.#following.nextNumber));
     const parts = { name, tab: this.#tab, leader, own, store, host, node, storage, give: this.#give };
     const leading = (made.leading = new Leading({
@@ -350,6 +349,7 @@ export class TabCoordinator {
       throw error;
     }
     this.#here = { store, host, node, own, leading };
+    this.#forwardStatus();
     this.#own = own;
     this.#elsewhere = null;
     host.slot!.observer = { aroundWrite: (_, run) => run(), pathsChanged: this.#pathsChanged };
@@ -357,7 +357,7 @@ export class TabCoordinator {
     before?.watches.end(null);
     before?.mirror.close();
     leading.arrived();
-    this.tellStatus();
+    this.#tellStatus();
     // The former leader reported newer connection options while the store was opening.
     if (given !== this.#given) this.#election.yield();
   }
@@ -426,9 +426,15 @@ export class TabCoordinator {
     this.#heardStatus?.();
   }
 
-  readonly tellStatus = (): void => {
+  /** Listens to the store's status only while the app does, because that checks all links in every turn. */
+  #forwardStatus(): void {
+    this.store?.off('status', this.#tellStatus);
+    if (this.emitter.count('status') > 0) this.store?.on('status', this.#tellStatus);
+  }
+
+  readonly #tellStatus = (): void => {
     this.#heardStatus?.();
-    if (this.emitter.count('status') > 0) this.emitter.emit('status', this.status());
+    if (this.emitter.count('status') > 0) this.emitter.emitSafely('status', this.status());
     this.#tellSignIn();
   };
 
@@ -484,7 +490,7 @@ export class TabCoordinator {
     // This tab's own message may predate a renewal.
     if (!leader.startsWith(this.#tab)) this.#given = given ?? this.#given;
     this.#following.memberCount = memberCount;
-    this.tellStatus();
+    this.#tellStatus();
   }
 
   #contested(error: HearsayError): void {

@@ -43,7 +43,7 @@ export function onChange(table: Table, listener: (changes: readonly RowChange<An
   const first = take();
   const stop = cursor.follow(() => {
     const changes = take();
-    if (changes.length > 0) listener(changes);
+    if (changes.length > 0) reportErrors(() => listener(changes));
   });
   reportErrors(() => listener(first));
   return stop;

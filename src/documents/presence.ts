@@ -20,6 +20,7 @@ import { HearsayError } from '../../crdts/error.ts';
 import { keyPrefix } from '../../crdts/path.ts';
 import { decodeValue, encodeValue } from '../../crdts/types/register.ts';
 import type { Storable, Value } from '../../crdts/value.ts';
+import { callListener } from '../system/listeners.ts';
 import { idle, type Timer } from '../system/timers.ts';
 import { PRESENCE_BYTES_MAX } from '../protocol/messages.ts';
 import type { PresenceWord } from '../protocol/terms.ts';
@@ -180,14 +181,7 @@ export class Presence<T extends Storable<T> = Value> {
 
   #tell(): void {
     const { others } = this;
-    for (const listener of [...this.#listeners]) {
-      try {
-        listener(others);
-      } catch (error) {
-        // A remote value can make a listener throw. Do not let that propagate into the store.
-        console.error('A hearsay/presence listener failed:', error);
-      }
-    }
+    for (const listener of [...this.#listeners]) callListener('presence', () => listener(others));
   }
 
   /**

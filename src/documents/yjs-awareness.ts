@@ -7,6 +7,7 @@
  */
 import { applyAwarenessUpdate, Awareness, encodeAwarenessUpdate, removeAwarenessStates } from 'y-protocols/awareness';
 import type * as Y from 'yjs';
+import { callListener } from '../system/listeners.ts';
 import { type Others, Presence, type PresenceStore } from './presence.ts';
 
 /** One client's state, as an update of y-protocols. */
@@ -61,7 +62,7 @@ export class Cursors {
     for (const [id, cursor] of others) if (before.get(id) !== cursor) this.#apply(cursor, !before.has(id));
     const present = new Set([this.awareness.clientID, ...Array.from(others.values(), (cursor) => cursor?.client)]);
     const gone = Array.from(before.values(), (cursor) => cursor?.client).filter((client) => !present.has(client));
-    if (gone.length > 0) removeAwarenessStates(this.awareness, gone, this);
+    if (gone.length > 0) callListener('awareness', () => removeAwarenessStates(this.awareness, gone, this));
     for (const client of gone) this.awareness.meta.delete(client);
   }
 
@@ -90,6 +91,8 @@ export class Cursors {
   end(): void {
     this.awareness.off('update', this.#onUpdate);
     this.disconnect();
-    this.awareness.destroy();
+    callListener('awareness', () => this.awareness.destroy());
+    // `destroy` does not reach this step if a listener throws.
+    clearInterval(this.awareness._checkInterval);
   }
 }

@@ -1,4 +1,5 @@
 /** The interface of every live value, and the subscription logic that they share. */
+import { callListener } from '../system/listeners.ts';
 
 /**
  * A value that follows the store. It satisfies Svelte's store contract, and both functions can be passed around
@@ -53,17 +54,13 @@ export class LiveValue<T> implements Live<T> {
       reportErrors(() => {
         // Read again for each listener, because the previous one may have written.
         const value = this.get();
-        if (!Object.is(value, subscription.last)) subscription.listener((subscription.last = value));
+        return Object.is(value, subscription.last) ? undefined : subscription.listener((subscription.last = value));
       });
     }
   };
 }
 
 /** A remote value can make a listener throw. That must reach neither the store nor the other listeners. */
-export function reportErrors(action: () => void): void {
-  try {
-    action();
-  } catch (error) {
-    console.error('hearsay: a subscription failed:', error);
-  }
+export function reportErrors(action: () => unknown): void {
+  callListener('a subscription', action);
 }

@@ -2,6 +2,7 @@
  * The logger interface: four methods, compatible with pino. `error` needs a developer's attention; `info` is a change
  * of state.
  */
+import { callListener } from '../system/listeners.ts';
 
 /** `message` is constant text. Variable data goes in `fields`. */
 export type Log = (fields: Readonly<Record<string, unknown>>, message: string) => void;
@@ -15,3 +16,12 @@ export interface Logger {
 
 /** Discards all messages. The default for an embedded store. */
 export const silent: Logger = { debug() {}, info() {}, warn() {}, error() {} };
+
+/** Wraps an app's logger, so that its errors do not interrupt the work that is being logged. */
+export function guarded(logger: Logger): Logger {
+  const at =
+    (level: keyof Logger): Log =>
+    (fields, message) =>
+      callListener('the log', () => logger[level](fields, message));
+  return { debug: at('debug'), info: at('info'), warn: at('warn'), error: at('error') };
+}

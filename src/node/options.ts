@@ -14,7 +14,7 @@ import { NAME_CHARS_MAX } from '../protocol/messages.ts';
 import type { Pace, Role } from '../protocol/terms.ts';
 import { type Level, requiredCount } from '../quorum/levels.ts';
 import { check, checkNames, hasMethods, invalid, isCount, isList, isText, LIST_MAX, unknownOption } from './checks.ts';
-import { type Logger, silent } from './logger.ts';
+import { guarded, type Logger, silent } from './logger.ts';
 
 export interface OpenOptions {
   /** The data directory. It is created if missing. Exactly one of `dir` and `storage` is required. */
@@ -312,7 +312,7 @@ export function checkShared(options: OpenOptions, role: Role): Pick<Config, Shar
     alone,
     rejoin,
     consistency: { w, r },
-    logger: logger ?? silent,
+    logger: logger === undefined ? silent : guarded(logger),
     pace,
     detector,
     journal: journal === undefined ? null : checkJournal(journal),

@@ -1,4 +1,5 @@
-/** A small event emitter for Node and browsers. An error thrown by a listener propagates to the caller of `emit`. */
+/** A small event emitter for Node and browsers. A listener's error is logged, and affects nothing else. */
+import { callListener } from '../system/listeners.ts';
 
 type Listener<Values extends readonly unknown[]> = (...values: Values) => void;
 
@@ -7,15 +8,22 @@ export class Emitter<Events extends { readonly [Name in keyof Events]: readonly 
    * `known` is what `off` matches. The arrays are replaced, never mutated, so that an emit in progress is unaffected.
    */
   readonly #listeners = new Map<keyof Events, readonly { readonly known: unknown; readonly call: Listener<never> }[]>();
+  readonly #usedChanged: ((name: keyof Events, isUsed: boolean) => void) | undefined;
+
+  /** `usedChanged` is called when an event gets its first listener or loses its last, to start or stop its source. */
+  constructor(usedChanged?: (name: keyof Events, isUsed: boolean) => void) {
+    this.#usedChanged = usedChanged;
+  }
 
   on<Name extends keyof Events>(name: Name, listener: Listener<Events[Name]>, known: unknown = listener): void {
     this.#listeners.set(name, [...(this.#listeners.get(name) ?? []), { known, call: listener }]);
+    if (this.count(name) === 1) this.#usedChanged?.(name, true);
   }
 
   once<Name extends keyof Events>(name: Name, listener: Listener<Events[Name]>): void {
     const call = (...values: Events[Name]): void => {
       this.off(name, listener);
-      listener(...values);
+      return listener(...values);
     };
     this.on(name, call, listener);
   }
@@ -24,25 +32,18 @@ export class Emitter<Events extends { readonly [Name in keyof Events]: readonly 
   off<Name extends keyof Events>(name: Name, listener: Listener<Events[Name]>): void {
     const listeners = this.#listeners.get(name) ?? [];
     const at = listeners.findLastIndex(({ known }) => known === listener);
-    this.#listeners.set(name, listeners.toSpliced(at, at < 0 ? 0 : 1));
+    if (at < 0) return;
+    this.#listeners.set(name, listeners.toSpliced(at, 1));
+    if (listeners.length === 1) this.#usedChanged?.(name, false);
   }
 
   count(name: keyof Events): number {
     return this.#listeners.get(name)?.length ?? 0;
   }
 
-  /** Like `emit`, but logs a listener's error instead of throwing it. Use it where the caller must continue. */
+  /** Never throws. */
   emitSafely<Name extends keyof Events>(name: Name, ...values: Events[Name]): void {
-    for (const { call } of this.#listeners.get(name) ?? []) {
-      try {
-        (call as unknown as Listener<Events[Name]>)(...values);
-      } catch (error) {
-        console.error(`A ${String(name)} listener threw:`, error);
-      }
-    }
-  }
-
-  emit<Name extends keyof Events>(name: Name, ...values: Events[Name]): void {
-    for (const { call } of this.#listeners.get(name) ?? []) (call as unknown as Listener<Events[Name]>)(...values);
+    for (const { call } of this.#listeners.get(name) ?? [])
+      callListener(String(name), () => (call as unknown as Listener<Events[Name]>)(...values));
   }
 }

@@ -51,7 +51,9 @@ export class SpaceHandle extends Handles<Write> implements Space {
   readonly #store: Store;
   readonly #host: SpaceHandleHost;
   readonly #release: () => void;
-  readonly #emitter = new Emitter<SpaceEvents>();
+  readonly #emitter = new Emitter<SpaceEvents>((name, isUsed) =>
+    isUsed ? this.#forward(name) : this.#stopForwarding(name),
+  );
   /** The listeners that this handle has on the shared store. */
   readonly #forwarders = new Map<keyof SpaceEvents, (...values: never[]) => void>();
   /** Each ends a watch or a wait. */
@@ -203,22 +205,21 @@ export class SpaceHandle extends Handles<Write> implements Space {
 
   on<Name extends keyof SpaceEvents>(name: Name, listener: (...values: SpaceEvents[Name]) => void): this {
     this.#emitter.on(name, listener);
-    return this.#forward(name);
+    return this;
   }
 
   once<Name extends keyof SpaceEvents>(name: Name, listener: (...values: SpaceEvents[Name]) => void): this {
     this.#emitter.once(name, listener);
-    return this.#forward(name);
+    return this;
   }
 
   off<Name extends keyof SpaceEvents>(name: Name, listener: (...values: SpaceEvents[Name]) => void): this {
     this.#emitter.off(name, listener);
-    if (this.#emitter.count(name) === 0) this.#stopForwarding(name);
     return this;
   }
 
-  #forward(name: keyof SpaceEvents): this {
-    if (this.#forwarders.has(name) || this.#host.isClosed) return this;
+  #forward(name: keyof SpaceEvents): void {
+    if (this.#host.isClosed) return;
     const forward = (...values: unknown[]): void => {
       if (name === 'closing') this.#announceClosing();
       // The copy may be ending inside the state machine, which a listener must not call.
@@ -227,7 +228,6 @@ export class SpaceHandle extends Handles<Write> implements Space {
     };
     this.#forwarders.set(name, forward);
     this.#store.on(name, forward);
-    return this;
   }
 
   #stopForwarding(name: keyof SpaceEvents): void {

@@ -47,6 +47,7 @@ import { checkWait, checkWriteOptions, Session, View, type WriteOptions } from '
 import type { Watch, WatchOptions } from './watch.ts';
 import { Watches } from './watches.ts';
 
+/** A listener that throws or rejects is logged with `console.error`, and affects neither the store nor other listeners. */
 export interface StoreEvents {
   /**
    * The store has failed (`StorageFailed`, `StorageFull`, or in a browser `StorageCleared`). Every write that was not
@@ -318,7 +319,7 @@ export class Store extends Handles<Write> {
       config,
       node,
       signIn,
-      stranger: (sighting) => this.#emitter.emit('stranger', sighting),
+      stranger: (sighting) => this.#emitter.emitSafely('stranger', sighting),
       changed: (error) => {
         if (error) this.#standing.end(error);
         this.#emitter.emitSafely('status', this.status());
@@ -365,7 +366,7 @@ export class Store extends Handles<Write> {
   /** Runs after the node has left and the HTTP response has been sent. */
   #goAway(): void {
     this.close().catch(() => {});
-    this.#emitter.emit('left');
+    this.#emitter.emitSafely('left');
   }
 
   // ---------------------------------------------------------------- writing
@@ -662,7 +663,7 @@ export class Store extends Handles<Write> {
   /** Called after each turn of the event loop in which something happened. */
   #moved(): void {
     const isNews = this.#standing.moved(this.#emitter.count('status') > 0);
-    if (isNews) this.#emitter.emit('status', this.status());
+    if (isNews) this.#emitter.emitSafely('status', this.status());
   }
 
   // ---------------------------------------------------------------- membership
@@ -873,7 +874,7 @@ export class Store extends Handles<Write> {
     this.#stop(error);
     this.#host.slot.observer?.pathsChanged(null);
     const raised = new HearsayError(error.code, error.message, { ...error.facts, lost: lostCount }, error.cause);
-    if (this.#emitter.count('error') > 0) this.#emitter.emit('error', raised);
+    if (this.#emitter.count('error') > 0) this.#emitter.emitSafely('error', raised);
     else this.#platform.warn(raised);
   }
 

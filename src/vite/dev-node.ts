@@ -27,6 +27,7 @@ import { isForeignPage } from '../http/browsers.ts';
 import type { OpenOptions } from '../node/options.ts';
 import type { Store } from '../store/store.ts';
 import { SYNC_PATH } from '../transport/contract.ts';
+import { callListener } from '../system/listeners.ts';
 import { isAllowedHost } from './allowed-hosts.ts';
 
 /** The options of `open`. `dir` is relative to Vite's root, and defaults to `.hearsay-dev`. */
@@ -117,7 +118,7 @@ async function start(server: Server, bound: AddressInfo, given: DevNodeOptions):
     logger.info(`  ➜  hearsay: npx hearsay ls --url ${store.port}`);
     if (options.key === undefined && !/^(127\.|::1$)/.test(bound.address))
       logger.warn('  ➜  hearsay: every device that reaches this server can read and write its data.');
-    queueMicrotask(() => onOpen?.(store));
+    queueMicrotask(() => callListener('onOpen', () => onOpen?.(store)));
     return store;
   } catch (error) {
     logger.error(`hearsay: the node did not start, so pages will not sync. ${(error as Error).message}`);
