@@ -28,7 +28,7 @@ import { hook } from './record-hooks.ts';
 export type StepListener = (paths: readonly Path[] | null) => void;
 
 /** `before` has the records that a local write or batch touched, as the store held them before it. */
-export type WriteListener = (before: ReadonlyMap<Path, readonly Entry[]>) => void;
+export type WriteListener = (before: ReadonlyMap<Path, readonly Entry[]>, write: Write) => void;
 
 /** The interval at which expiries and the ends of waits are noticed. */
 const POLL_MS = 250;
@@ -197,7 +197,7 @@ export class Source implements Observer {
     }
     if (isOutermost) {
       const paths = [...before.keys(), ...edited.filter((path) => !before.has(path))];
-      this.#tell(this.#writeListeners, before);
+      this.#tell(this.#writeListeners, before, write);
       if (paths.length > 0) this.#tell(this.#stepListeners, paths);
     }
     return write;
@@ -310,10 +310,10 @@ export class Source implements Observer {
     return !this.store.isReady || this.store.status().sync === 'catching up';
   }
 
-  #tell<News>(listeners: ReadonlySet<(news: News) => void>, news: News): void {
+  #tell<News extends unknown[]>(listeners: ReadonlySet<(...news: News) => void>, ...news: News): void {
     for (const listener of [...listeners]) {
       try {
-        if (this.#state !== 'closed' && listeners.has(listener)) listener(news);
+        if (this.#state !== 'closed' && listeners.has(listener)) listener(...news);
       } catch (error) {
         console.error('A listener of a live value threw:', error);
       }

@@ -64,7 +64,7 @@ class ManualReplica extends Replica {
     } finally {
       this.#before = null;
     }
-    for (const listener of [...this.#writeListeners]) listener(before);
+    for (const listener of [...this.#writeListeners]) listener(before, DONE);
     for (const listener of [...this.#stepListeners]) listener([...before.keys()]);
     return DONE;
   }
