@@ -23,13 +23,16 @@ export type RecordSource = Pick<Host<never>, 'entries' | 'scan'>;
 
 /** Read-only handles of one space. They are valid while the rule runs. A write throws `NotPermitted`. */
 export class SpaceReader extends Handles<never> {
+  /** Internal: counts work against `READS_MAX`, and throws beyond it. */
+  readonly countReads: (count: number) => void;
   readonly #createAfter: (() => SpaceReader) | undefined;
   #after: SpaceReader | undefined;
 
   /** Internal. */
-  constructor(records: RecordSource, nowMs: number, createAfter?: () => SpaceReader) {
-    super({ ...records, nowMs: () => nowMs, write: refuseWrite });
-    this.#createAfter = createAfter;
+  constructor(records: RecordSource, nowMs: number, countReads: (count: number) => void, after?: () => SpaceReader) {
+    super({ ...counted(records, countReads), nowMs: () => nowMs, write: refuseWrite });
+    this.countReads = countReads;
+    this.#createAfter = after;
   }
 
   /** The space as it will be if the batch is accepted. The writer controls this, so do not read permissions from it. */
@@ -45,36 +48,36 @@ export class SpaceReader extends Handles<never> {
 
 /** Returns the reader for one batch. `changed` has the records that the batch changes, as they will be. */
 export function readerOf(stored: RecordSource, changed: () => Iterable<StoredRecord>, nowMs: number): SpaceReader {
-  const limited = limiter();
-  return new SpaceReader(limited(stored), nowMs, () => new SpaceReader(limited(overlaid(stored, changed())), nowMs));
+  let readCount = 0;
+  const countReads = (count: number): void => {
+    readCount += count;
+    if (readCount > READS_MAX)
+      throw new RangeError(
+        `The rules have read over ${READS_MAX} records for one batch. Read by id instead of scanning.`,
+      );
+  };
+  const after = (): SpaceReader => new SpaceReader(overlaid(stored, changed()), nowMs, countReads);
+  return new SpaceReader(stored, nowMs, countReads, after);
 }
 
 function refuseWrite(): never {
   throw new HearsayError('NotPermitted', 'A write rule cannot write.');
 }
 
-/** Returns a function that wraps sources, so that together they give at most `READS_MAX` records. */
-function limiter(): (source: RecordSource) => RecordSource {
-  let left = READS_MAX;
-  const count = (): void => {
-    if (--left >= 0) return;
-    throw new RangeError(
-      `The rules have read over ${READS_MAX} records for one batch. Read rows by id, not by a scan.`,
-    );
-  };
-  return (source) => ({
+function counted(source: RecordSource, countReads: (count: number) => void): RecordSource {
+  return {
     entries(path) {
-      count();
+      countReads(1);
       return source.entries(path);
     },
     *scan(start, end, reverse) {
-      count();
+      countReads(1);
       for (const record of source.scan(start, end, reverse)) {
-        count();
+        countReads(1);
         yield record;
       }
     },
-  });
+  };
 }
 
 function overlaid(base: RecordSource, records: Iterable<StoredRecord>): RecordSource {
