@@ -29,11 +29,14 @@ import type { Store } from '../store/store.ts';
 import { SYNC_PATH } from '../transport/contract.ts';
 import { callListener } from '../system/listeners.ts';
 import { isAllowedHost } from './allowed-hosts.ts';
+import { loadRules } from './rules-file.ts';
 
 /** The options of `open`. `dir` is relative to Vite's root, and defaults to `.hearsay-dev`. */
 export interface DevNodeOptions extends Omit<OpenOptions, 'listen'> {
   /** The node's own port on 127.0.0.1, for the command line and the HTTP API. Default: a free port. */
   readonly port?: number | undefined;
+  /** A module with write rules, as for `hearsay start --rules`, relative to Vite's root. They are added to `validate`. */
+  readonly rules?: string | undefined;
   /** Called with the node's store each time it has started, for a backend that runs in Vite's server. */
   readonly onOpen?: ((store: Store) => void) | undefined;
 }
@@ -103,7 +106,7 @@ function attach(server: Server, options: DevNodeOptions): void {
 /** Resolves to undefined if the node cannot start. The app then still loads, and works offline. */
 async function start(server: Server, bound: AddressInfo, given: DevNodeOptions): Promise<Store | undefined> {
   const { logger, root } = server.config;
-  const { port = 0, onOpen, ...options } = given;
+  const { port = 0, onOpen, rules, ...options } = given;
   try {
     await stopped;
     const { open } = await import('../store/open.ts');
@@ -111,6 +114,7 @@ async function start(server: Server, bound: AddressInfo, given: DevNodeOptions):
       // Pages also dial the addresses that a node advertises, and its own port would refuse their origin.
       addresses: [originOf(server, bound)],
       ...options,
+      ...(rules !== undefined && { validate: [options.validate ?? [], await loadRules(server, rules)].flat() }),
       dir: options.storage === undefined ? resolve(root, options.dir ?? DIR_DEFAULT) : options.dir,
       listen: { port },
     });

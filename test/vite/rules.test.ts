@@ -1,0 +1,51 @@
+/** The option `rules` of the development node, in a real Vite. */
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { createLogger, createServer } from 'vite';
+import { expect, test } from 'vitest';
+import { Client } from '../../src/client/index.ts';
+import type { Store } from '../../src/index.ts';
+import { hearsay } from '../../src/vite/index.ts';
+import { afterEachTidy, codeOf, later, temporaryDir, until } from '../support/stores.ts';
+
+afterEachTidy();
+
+test('the node starts only with its rules, and gets them again when an import changes', async () => {
+  const root = temporaryDir();
+  const rules = "import { banned } from './schema'; export default [(write: { key: string }) => write.key !== banned];";
+  writeFileSync(join(root, 'rules.ts'), rules);
+  writeFileSync(join(root, 'schema.ts'), "throw new Error('not yet');");
+  const opened: Store[] = [];
+  const errors: string[] = [];
+  const server = await createServer({
+    root,
+    configFile: false,
+    customLogger: { ...createLogger('silent'), error: (text) => void errors.push(text) },
+    server: { host: '127.0.0.1', port: 0 },
+    plugins: [
+      hearsay({ rules: 'rules.ts', validate: ({ key }) => key !== 'c', onOpen: (store) => opened.push(store) }),
+    ],
+  });
+  later(() => server.close());
+  await server.listen();
+  await until(() => errors.length > 0);
+  expect([opened, errors]).toEqual([[], [expect.stringMatching(/the node did not start.*not yet/)]]);
+
+  const outcomesAfterBanning = async (key: string): Promise<unknown[]> => {
+    const { length } = opened;
+    await until(() => server.watcher.getWatched()[root]?.includes('schema.ts') === true);
+    writeFileSync(join(root, 'schema.ts'), `export const banned: string = '${key}';`);
+    await until(() => opened.length > length);
+    const client = new Client(`http://127.0.0.1:${opened.at(-1)?.port}`);
+    return Promise.all(
+      ['a', 'b', 'c'].map((each) =>
+        client
+          .register(each)
+          .set(1)
+          .then(() => 'ok', codeOf),
+      ),
+    );
+  };
+  expect(await outcomesAfterBanning('a')).toEqual(['WriteRefused', 'ok', 'WriteRefused']);
+  expect(await outcomesAfterBanning('b')).toEqual(['ok', 'WriteRefused', 'WriteRefused']);
+});
