@@ -13,15 +13,15 @@ export async function loadRules(server: vite.ViteDevServer | vite.PreviewServer,
     );
   const { root } = server.config;
   const path = vite.normalizePath(resolve(root, file));
-  /** Undefined until the module has loaded. Any file may be the one that repairs it. */
-  let files: readonly string[] | undefined;
+  /** Empty until the module has loaded. Any file may be the one that repairs it. */
+  const files: string[] = [];
   if ('watcher' in server) {
     server.watcher.on('change', (changed) => {
-      if (files?.includes(vite.normalizePath(changed)) ?? true) void server.restart();
+      if (files.length === 0 || files.includes(vite.normalizePath(changed))) void server.restart();
     });
   }
   const { module, dependencies } = await vite.runnerImport<{ default?: unknown }>(path, { root, logLevel: 'silent' });
-  files = [path, ...dependencies];
+  files.push(path, ...dependencies);
   const rules = [module.default].flat();
   if (rules.length > 0 && rules.every(isRule)) return rules;
   throw new HearsayError('InvalidOption', `The default export of ${file} must be a rule or an array of rules.`);
