@@ -6,7 +6,7 @@ import { createHash } from 'node:crypto';
 import { readdir, readFile, stat, writeFile } from 'node:fs/promises';
 import { join, posix } from 'node:path';
 import type { Plugin, ResolvedConfig } from 'vite';
-import { serviceWorker } from './service-worker.ts';
+import { type CachedFile, serviceWorker } from './service-worker.ts';
 
 const WORKER = 'hearsay-sw.js';
 
@@ -19,6 +19,9 @@ const FILE_BYTES_MAX = 10 * 2 ** 20;
 
 /** A node does not serve hidden files, and only a debugger needs source maps. */
 const SKIPPED = /(^|\/)\.|\.map$/;
+
+const PAGE = /\.html?$/;
+const CODE = /\.(m?js|css)$/;
 
 /** Adds a service worker to the build that caches all its files. Omit it if the app has a service worker. */
 export function offline(): Plugin {
@@ -34,29 +37,60 @@ export function offline(): Plugin {
     writeBundle: {
       order: 'post',
       sequential: true,
-      async handler({ dir = config.build.outDir }) {
+      async handler({ dir = config.build.outDir }, bundle) {
         await writeFile(join(dir, REGISTER), REGISTER_SOURCE);
-        await writeFile(join(dir, WORKER), await workerFor(dir, (text) => config.logger.warn(text)));
+        // An asset without a name was emitted under a fixed path, as plugins do with a host's settings.
+        const built = Object.values(bundle).filter(
+          (file) => file.type === 'chunk' || file.names.length > 0 || PAGE.test(file.fileName),
+        );
+        const files = await filesIn(
+          dir,
+          built.map(({ fileName }) => fileName),
+          (text) => config.logger.warn(text),
+        );
+        await writeFile(join(dir, WORKER), serviceWorker(sha256(serviceWorker('', files)).slice(0, 16), files));
       },
     },
   };
 }
 
+/** The app needs the files in `built`, and the scripts and styles that those pages load from `public`. */
+async function filesIn(dir: string, built: readonly string[], warn: (text: string) => void): Promise<CachedFile[]> {
+  const paths = await cacheablePaths(dir, warn);
+  const code = paths.filter((path) => CODE.test(path));
+  const needed = new Set(built);
+  const files: (Omit<CachedFile, 'isNeeded'> & { readonly path: string })[] = [];
+  for (const path of paths) {
+    const bytes = await readFile(join(dir, path));
+    const file = { path, url: `./${path.replace(/[%#?]/g, encodeURIComponent)}`, hash: sha256(bytes) };
+    if (!PAGE.test(path)) {
+      files.push(file);
+      continue;
+    }
+    const html = bytes.toString();
+    const loaded = code.filter((each) => html.includes(each));
+    if (needed.has(path)) for (const each of loaded) needed.add(each);
+    // Hashed names tell this build's page from another build's. A page that loads nothing has only its title.
+    files.push({
+      ...file,
+      marks: loaded.length > 0 ? loaded : (/(?<=<title>)[^<]+/i.exec(html) ?? []).map((title) => title.trim()),
+    });
+  }
+  return files.map(({ path, ...file }) => ({ ...file, isNeeded: needed.has(path) }));
+}
+
 /** Reads the output directory, because the bundle lacks the files that Vite copies from `public`. */
-async function workerFor(dir: string, warn: (text: string) => void): Promise<string> {
-  const hash = createHash('sha256');
-  const urls: string[] = [];
-  const paths = (await readdir(dir, { recursive: true })).map((path) => path.replaceAll('\\', '/'));
-  for (const path of paths.toSorted()) {
+async function cacheablePaths(dir: string, warn: (text: string) => void): Promise<string[]> {
+  const paths: string[] = [];
+  const all = (await readdir(dir, { recursive: true })).map((path) => path.replaceAll('\\', '/'));
+  for (const path of all.toSorted()) {
     if (path === WORKER || SKIPPED.test(path)) continue;
     const stats = await stat(join(dir, path));
     if (!stats.isFile()) continue;
-    if (stats.size > FILE_BYTES_MAX) {
-      warn(`hearsay: ${path} is larger than ${FILE_BYTES_MAX / 2 ** 20} MiB, so it is not available offline.`);
-      continue;
-    }
-    hash.update(`${path}\0`).update(await readFile(join(dir, path)));
-    urls.push(`./${path.replace(/[%#?]/g, encodeURIComponent)}`);
+    if (stats.size <= FILE_BYTES_MAX) paths.push(path);
+    else warn(`hearsay: ${path} is larger than ${FILE_BYTES_MAX / 2 ** 20} MiB, so it is not available offline.`);
   }
-  return serviceWorker(hash.digest('hex').slice(0, 16), urls);
+  return paths;
 }
+
+const sha256 = (content: string | Uint8Array): string => createHash('sha256').update(content).digest('hex');

@@ -1,4 +1,4 @@
-/** The plugins of `hearsay/vite` in a real Vite. test/e2e/browser/apps.test.ts tests them with a browser. */
+/** The plugins of `hearsay/vite` in a real Vite. test/e2e/browser/apps.test.ts and offline.test.ts test them with a browser. */
 import { once } from 'node:events';
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import type { AddressInfo } from 'node:net';
@@ -168,7 +168,11 @@ test('the service worker lists the files of the build, except large and hidden o
     return ['hearsay-sw.js', 'index.html'].map((name) => readFileSync(join(root, 'dist', name), 'utf8'));
   };
   const [worker, page] = await built('/app/');
-  expect(worker).toContain(JSON.stringify(['./50%25 %231.txt', './hearsay-offline.js', './index.html']));
+  expect(JSON.parse(/^const FILES = (.*);$/m.exec(worker as string)?.[1] as string)).toMatchObject([
+    { url: './50%25 %231.txt', isNeeded: false },
+    { url: './hearsay-offline.js', isNeeded: true },
+    { url: './index.html', isNeeded: true },
+  ]);
   expect(page).toContain('src="/app/hearsay-offline.js"');
   expect(logged).toEqual([expect.stringContaining('film.mp4 is larger than 10 MiB')]);
   writeFileSync(join(root, 'public/50% #1.txt'), 'y');

@@ -49,7 +49,7 @@ describe.skipIf(command === undefined)('StoreProvider', () => {
     page.on('console', (message) => message.type() === 'error' && errors.push(message.text()));
     later(async () => {
       await page.close();
-      expect(errors.filter((text) => !/data:,|broken page|The above error|InvalidOption/.test(text))).toEqual([]);
+      expect(errors.filter((text) => !/data:,|broken page|The above error|Option name/.test(text))).toEqual([]);
     });
     await page.goto(`${site.origin}/?store${pageCount++}`);
     const show = (scene: Scene | null) => page.evaluate((given) => app.show(given), scene);
