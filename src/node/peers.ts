@@ -21,7 +21,7 @@ import type { Connection, DialOnce } from '../transport/contract.ts';
 import type { joinSwarm } from '../transport/hyperswarm.ts';
 import { REDIAL_CAP_MS } from '../transport/redial.ts';
 import { SealListener, type SealSelf, sealAsDialer, sealedDial, unsealed } from '../transport/seal.ts';
-import { dialWebSocket } from '../transport/ws.ts';
+import type { dialWebSocket } from '../transport/ws.ts';
 import type { Lanes } from './lanes.ts';
 import { Arrivals } from './arrivals.ts';
 import { LATE_DIAL_MS } from './dialler.ts';
@@ -36,8 +36,7 @@ import { isCurrent } from '../cluster/membership.ts';
 const DIAL_TIMEOUT_MS = { lan: 3_000, wan: 10_000 } as const;
 
 /** The dialler ends a dial before this limit does. */
-const dialSocket: DialOnce = (url, opened, failed) =>
-  dialWebSocket(url, opened, failed, { handshakeTimeoutMs: DIAL_TIMEOUT_MS.wan + LATE_DIAL_MS });
+const SOCKET_OPTIONS = { handshakeTimeoutMs: DIAL_TIMEOUT_MS.wan + LATE_DIAL_MS };
 
 /** What else runs on a member's links. */
 export interface LinkUsers {
@@ -61,7 +60,7 @@ export class Peers implements Network {
   #seeker: Seeker | null = null;
   #isStopped = false;
 
-  constructor(options: NetworkOptions, users: LinkUsers = { lanes: [] }) {
+  constructor(options: NetworkOptions, dialSocket: typeof dialWebSocket, users: LinkUsers) {
     const { config, node } = options;
     const { key, role, isWan, logger } = config;
     this.#options = options;
@@ -70,10 +69,11 @@ export class Peers implements Network {
     this.#node = node;
     this.#logger = logger;
     const pace = isWan ? 'wan' : 'lan';
+    const dial = this.#sealed((url, opened, failed) => dialSocket(url, opened, failed, SOCKET_OPTIONS));
     this.#mesh = new Mesh({
       self: () => node.id,
       role,
-      dial: options.wrapDial?.(this.#dial()) ?? this.#dial(),
+      dial: options.wrapDial?.(dial) ?? dial,
       accept: (connection, link) => this.#connect(connection, true, link),
       dialFailed: (peer) => node.dialFailed(peer),
       attemptFailed: (attempt) => {
@@ -109,7 +109,7 @@ export class Peers implements Network {
     return { node: unhex(this.#node.id), cluster: unhex(this.#node.cluster ?? '') };
   }
 
-  #dial(): DialOnce {
+  #sealed(dialSocket: DialOnce): DialOnce {
     const { key } = this.#config;
     const self = (): SealSelf => this.#self();
     if (key !== null) return sealedDial(dialSocket, { credentials: { kind: 'member', key }, self });

@@ -11,15 +11,15 @@ import type { Config } from '../node/options.ts';
 import { FILES_QUERY } from '../protocol/files.ts';
 import type { DialOnce } from '../transport/contract.ts';
 import { type SealSelf, sealedDial } from '../transport/seal.ts';
-import { dialWebSocket } from '../transport/ws.ts';
 import { startLeafAgreement } from './leaf-agreement.ts';
 import type { ObserverSlot } from './observer.ts';
 
 /** Returns the server for file connections, or null on a leaf. It stops when the store closes. */
-export function startFiles(slot: ObserverSlot, node: Node, config: Config): FileServer | null {
+export function startFiles(slot: ObserverSlot, node: Node, config: Config, dialSocket: DialOnce): FileServer | null {
   const { role, key, pace, logger } = config;
   if (role === 'leaf') {
-    const dial = async (self: () => SealSelf): Promise<DialOnce> => dialAs(slot.signIn?.token ?? null, self);
+    const dial = async (self: () => SealSelf): Promise<DialOnce> =>
+      dialAs(dialSocket, slot.signIn?.token ?? null, self);
     slot.files = { dial };
     startLeafAgreement(slot, node, dial);
     return null;
@@ -35,8 +35,8 @@ export function startFiles(slot: ObserverSlot, node: Node, config: Config): File
   return server;
 }
 
-function dialAs(token: Token | null, self: () => SealSelf): DialOnce {
-  return token === null ? dialWebSocket : sealedDial(dialWebSocket, { credentials: { kind: 'leaf', token }, self });
+function dialAs(dialSocket: DialOnce, token: Token | null, self: () => SealSelf): DialOnce {
+  return token === null ? dialSocket : sealedDial(dialSocket, { credentials: { kind: 'leaf', token }, self });
 }
 
 /** Whether the URL of a WebSocket request asks for a file connection. */

@@ -27,6 +27,7 @@ import { SignIn } from '../node/sign-in.ts';
 import { asksForSpace } from '../node/space-leaves/server.ts';
 import { hex } from '../protocol/terms.ts';
 import { roleInNodeWith } from '../replica/roles.ts';
+import { dialWebSocket } from '../transport/ws.ts';
 import { withCoordination } from './coordinating.ts';
 import { destroyStore } from './destroying.ts';
 import { Inspector } from './inspector.ts';
@@ -40,6 +41,25 @@ import { answerForwarded, serve } from './serving.ts';
 import { opened } from './observer.ts';
 import { Store } from './store.ts';
 
+/** The parts of a store that use sockets or load code on demand. `testApp` replaces them. */
+export interface Environment {
+  readonly dial: typeof dialWebSocket;
+  readonly serve: typeof serve;
+  readonly openSpans: () => Promise<Platform['spans']>;
+  readonly preloadSpaces: typeof preloadSpaces;
+  readonly inSpace: (platform: Platform) => Promise<Platform>;
+  readonly roleWith: typeof roleInNodeWith;
+}
+
+const NODE: Environment = {
+  dial: dialWebSocket,
+  serve,
+  openSpans,
+  preloadSpaces,
+  inSpace: async (platform) => (await import('./in-space.ts')).inSpace(platform),
+  roleWith: roleInNodeWith,
+};
+
 /**
  * Opens the store in `options.dir`, creating it if necessary, and starts dialling and listening as configured. Resolves
  * when the store is ready for reads and writes; peers may not be connected yet.
@@ -51,21 +71,26 @@ import { Store } from './store.ts';
  * - conflict with the existing store: `ClusterMismatch`, `RoleChanged`, `SpaceMismatch`, `UserMismatch`;
  * - listening: `PortInUse`, `PortForbidden`, `AddressUnavailable`.
  */
-export async function open(options: OpenOptions): Promise<Store> {
+export function open(options: OpenOptions): Promise<Store> {
+  return openIn(NODE, options);
+}
+
+/** Internal: `open`, in the given environment. */
+export async function openIn(environment: Environment, options: OpenOptions): Promise<Store> {
   const [rules, withSpaces] = splitRules(options);
   const [limits, others] = splitSpaces(withSpaces);
   const config = checkOptions(others);
   const { key, listen, dir } = config;
   // The working directory may change before `destroy`.
   const home = dir === null ? null : resolve(dir);
-  const spans = await openSpans();
+  const spans = await environment.openSpans();
   const storage = await openStorage(config);
   let peers: Peers | undefined;
   let files: FileServer | null = null;
   let agreement: MemberAgreement | null = null;
   let spaces: StoreSpaces | null = null;
-  const makeRole = roleInNodeWith(rules);
-  const [named, isBound, preloaded] = await readSaved(config, storage);
+  const makeRole = environment.roleWith(rules);
+  const [named, isBound, preloaded] = await readSaved(environment, config, storage);
   const vote = await loadVote(config.role === 'member' ? home : null);
   const platform: Platform = {
     config: named,
@@ -79,7 +104,7 @@ export async function open(options: OpenOptions): Promise<Store> {
     destroy: (parts, given) => destroyStore(parts, given, home === null ? undefined : () => eraseLmdb(home)),
     hosted: (host, node) => {
       const { slot } = host;
-      files = startFiles(slot, node, config);
+      files = startFiles(slot, node, config, environment.dial);
       agreement = startAgreement(slot, node, { config, storage, vote });
       spaces = startSpaces(host, node, {
         config: named,
@@ -107,7 +132,7 @@ export async function open(options: OpenOptions): Promise<Store> {
     },
     network: (parts) => {
       const lanes = [agreement?.driver.lanes ?? [], spaces?.member.running.lanes ?? []].flat();
-      return (peers = new Peers(parts, { lanes, spaces: spaces?.member.running }));
+      return (peers = new Peers(parts, environment.dial, { lanes, spaces: spaces?.member.running }));
     },
     serve: (parts) => {
       if (listen === null) throw new Error('The store was opened without the option listen.');
@@ -121,7 +146,7 @@ export async function open(options: OpenOptions): Promise<Store> {
         arrivalOf: (link) => peers?.arrivals.of(link),
         isRevoked: (_, token) => isRevoked(engine, token),
       });
-      return serve(parts, {
+      return environment.serve(parts, {
         where: listen,
         config,
         hasRules: rules.length > 0,
@@ -155,9 +180,7 @@ export async function open(options: OpenOptions): Promise<Store> {
     status: () => spaces?.leaves.status() ?? {},
   };
   const isInSpace = config.space !== undefined || isBound;
-  const begun = isInSpace
-    ? import('./in-space.ts').then(async ({ inSpace }) => Store.begin(await inSpace(platform)))
-    : Store.begin(platform);
+  const begun = isInSpace ? environment.inSpace(platform).then((bound) => Store.begin(bound)) : Store.begin(platform);
   return begun.then(withCoordination).then(opened, async (error: unknown) => {
     await (agreement ?? vote.disk).close();
     throw error;
@@ -168,10 +191,14 @@ export async function open(options: OpenOptions): Promise<Store> {
  * Returns the config with the saved name, whether the store is a leaf's copy of a named space, and the code for a member's
  * spaces if it has any. Closes the storage if it cannot be read.
  */
-async function readSaved(config: Config, storage: Storage): Promise<[Config, boolean, SpacesParts['preloaded']]> {
+async function readSaved(
+  environment: Environment,
+  config: Config,
+  storage: Storage,
+): Promise<[Config, boolean, SpacesParts['preloaded']]> {
   try {
     const name = (config.isNameGiven === true ? undefined : savedName(storage)) ?? config.name;
-    return [{ ...config, name }, storage.get(LEAF_SPACE_KEY) !== undefined, await preloadSpaces(storage)];
+    return [{ ...config, name }, storage.get(LEAF_SPACE_KEY) !== undefined, await environment.preloadSpaces(storage)];
   } catch (error) {
     await storage.close();
     throw error;

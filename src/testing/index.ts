@@ -1,6 +1,6 @@
 /**
- * `hearsay/testing`: simulated clusters. `testConvergence` and `testAgreement` are for apps built on the store. The other
- * exports are the simulators that test hearsay itself, for anyone who wants to search for bugs in it.
+ * `hearsay/testing`: simulated clusters. `testApp`, `testConvergence` and `testAgreement` are for apps built on the store.
+ * The other exports are the simulators that test hearsay itself, for anyone who wants to search for bugs in it.
  */
 export type { AppStore } from '../store/app-store.ts';
 export {
@@ -12,6 +12,8 @@ export {
   simulateAgreement,
 } from './agreement/simulate.ts';
 export { type AgreementTestOptions, testAgreement, type TestProcess } from './agreement/test-agreement.ts';
+export type { AppAction, AppDevice, AppMember, AppTestOptions, AppVersion, UserRights } from './app/options.ts';
+export { type AppTestReport, testApp } from './app/test-app.ts';
 export { type Action, type ConvergenceOptions, type TestStore, testConvergence } from './convergence.ts';
 export { SimulationFailure } from './failure.ts';
 export { PROFILE_NAMES, type ProfileName } from './profiles.ts';

@@ -33,13 +33,23 @@ export function shrink(schedule: Schedule, stillFails: StillFails, triesMax = tr
   }
 }
 
-/** Removes as many steps as possible, first in halves and finally one by one. */
 function withFewerSteps(schedule: Schedule, fails: StillFails): Schedule {
-  let best = schedule;
-  for (let size = Math.ceil(best.steps.length / 2); size >= 1; size = size === 1 ? 0 : Math.ceil(size / 2)) {
-    for (let at = 0; at < best.steps.length; ) {
-      const candidate = { ...best, steps: [...best.steps.slice(0, at), ...best.steps.slice(at + size)] };
-      if (fails(candidate)) best = candidate;
+  const search = fewerSteps(schedule.steps);
+  let next = search.next();
+  while (next.done !== true) next = search.next(fails({ ...schedule, steps: next.value }));
+  return next.value === schedule.steps ? schedule : { ...schedule, steps: next.value };
+}
+
+/**
+ * Removes as many steps as possible, first in halves and finally one by one. Yields each candidate, and must be told
+ * whether it still fails. Returns `steps` itself if none can be removed.
+ */
+export function* fewerSteps<T>(steps: readonly T[]): Generator<readonly T[], readonly T[], boolean> {
+  let best = steps;
+  for (let size = Math.ceil(best.length / 2); size >= 1; size = size === 1 ? 0 : Math.ceil(size / 2)) {
+    for (let at = 0; at < best.length; ) {
+      const candidate = best.toSpliced(at, size);
+      if (yield candidate) best = candidate;
       else at += size;
     }
   }

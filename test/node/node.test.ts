@@ -13,6 +13,7 @@ import type { OpenOptions, Store } from '../../src/index.ts';
 import { checkOptions } from '../../src/node/config.ts';
 import type { Node } from '../../src/node/node.ts';
 import { Peers } from '../../src/node/peers.ts';
+import { dialWebSocket } from '../../src/transport/ws.ts';
 import { roleInNode } from '../../src/replica/roles.ts';
 import { Inspector } from '../../src/store/inspector.ts';
 import { Store as StoreOfNode } from '../../src/store/store.ts';
@@ -69,7 +70,7 @@ test('a node tells where it can be reached however far its disk is behind', asyn
     },
     ...{
       spans: null,
-      network: (parts) => new Peers(parts),
+      network: (parts) => new Peers(parts, dialWebSocket, { lanes: [] }),
       serve: unused,
       inspector: (host) => new Inspector(host),
       backup: unused,

@@ -1,0 +1,65 @@
+/** A simulated disk for a real store. A commit takes time, and a crash keeps only the commits that have finished. */
+import type { Key } from '../../../crdts/store.ts';
+import type { Storage } from '../../storage/contract.ts';
+import { memoryStorage } from '../../storage/memory.ts';
+import type { Process } from './scheduler.ts';
+
+/** Long enough that a crash can fall between a write and its commit. */
+const COMMIT_MS = 4;
+
+export class Disk {
+  readonly #durable = new Map<Key, Uint8Array>();
+  /** Commits are numbered from 1. */
+  #begunCount = 0;
+  #finishedCount = 0;
+
+  /** The number of the commit that will contain a write made now. */
+  get nextCommit(): number {
+    return this.#begunCount + 1;
+  }
+
+  isDurable(commit: number): boolean {
+    return commit <= this.#finishedCount;
+  }
+
+  /** The process that opened the disk before must have ended. */
+  open(process: Process): Storage {
+    const memory = memoryStorage();
+    for (const [key, value] of this.#durable) memory.put(key, value);
+    void memory.commit();
+    this.#begunCount = this.#finishedCount;
+    let changes = new Map<Key, Uint8Array | undefined>();
+    const commit = async (): Promise<void> => {
+      const committed = changes;
+      changes = new Map();
+      const number = ++this.#begunCount;
+      await Promise.all([memory.commit(), process.sleep(COMMIT_MS)]);
+      for (const [key, value] of committed) {
+        if (value === undefined) this.#durable.delete(key);
+        else this.#durable.set(key, value);
+      }
+      this.#finishedCount = number;
+    };
+    let closing: Promise<void> | undefined;
+    return {
+      kind: 'simulated',
+      get pendingBytes() {
+        return memory.pendingBytes;
+      },
+      get: (key) => memory.get(key),
+      range: (start, end, options) => memory.range(start, end, options),
+      put: (key, value) => {
+        memory.put(key, value);
+        changes.set(key, value.slice());
+      },
+      delete: (key) => {
+        memory.delete(key);
+        changes.set(key, undefined);
+      },
+      commit,
+      abandon: (error) => memory.abandon(error),
+      snapshot: () => memory.snapshot(),
+      close: () => (closing ??= commit().then(() => memory.close())),
+    };
+  }
+}

@@ -1,0 +1,16 @@
+/** The five laws that `testApp` checks. docs/internals/TESTING.md describes their oracles. */
+import { SimulationFailure } from '../failure.ts';
+
+const LAWS = {
+  1: 'Offline equals online',
+  2: 'A batch is whole or absent',
+  3: 'Saving what is shown changes nothing',
+  4: "Undo reverts this user's last accepted step",
+  5: 'Work is saved or handed back',
+} as const;
+
+export type Law = keyof typeof LAWS;
+
+/** Its code is `Law1` to `Law5`. */
+export const violation = (law: Law, text: string): SimulationFailure =>
+  new SimulationFailure(`Law${law}`, `Law ${law} is violated (${LAWS[law]}): ${text}`);

@@ -1,0 +1,202 @@
+/**
+ * Records every batch that is written in a run of `testApp`, and what members did with it. It is also the reference: it
+ * computes what a record must read as if exactly some of the batches count.
+ *
+ * The reference shares no code with the join or with corrections. A write replaces the writes that its device had seen. A
+ * counter is the sum of the additions that no reset had seen. Example: Ann sets a title to A and then, offline, to B. If
+ * only the first batch counts, the title is A, although no record holds that event any more.
+ */
+import type { Clock } from '../../../crdts/clock.ts';
+import type { Dot } from '../../../crdts/dot.ts';
+import type { Engine } from '../../../crdts/engine.ts';
+import { parsePath, type Path, SYSTEM } from '../../../crdts/path.ts';
+import { type Entry, namesOf } from '../../../crdts/record.ts';
+import { counterValue } from '../../../crdts/types/counter.ts';
+import { EDITED, ID } from '../../collections/definition.ts';
+import { hostOf, sourceOf } from '../../live/source.ts';
+import { isUnrecorded } from '../../live/unrecorded.ts';
+import { isCounter, isDocument, nameOf, NOTHING, shown, textOfSum } from './values.ts';
+
+/** What one batch did to one record. */
+export interface Write {
+  readonly batch: Batch;
+  readonly path: Path;
+  readonly key: string;
+  readonly fields: readonly string[];
+  /** Its last event. */
+  readonly entry: Entry;
+  /** The earlier writes of the record that the device had seen. */
+  readonly seen: ReadonlySet<Write>;
+  /** What the record read as on the device. */
+  readonly before: string;
+  readonly after: string;
+  /** For a counter: whether it was reset, and what was added after that. */
+  readonly isReset: boolean;
+  readonly amount: bigint;
+  /** A member has put it to the rules, has stored it, or has refused it. Members that disagree set both of the last two. */
+  isJudged: boolean;
+  isStored: boolean;
+  isRefused: boolean;
+}
+
+export class Batch {
+  readonly number: number;
+  readonly author: string;
+  /** The device's clock after the write. */
+  readonly clock: Clock;
+  /** False for what the library writes by itself, such as the removal of a deleted row's leftovers, and for an undo. */
+  readonly isRecorded: boolean;
+  readonly writes: Write[] = [];
+  /** Its place in the order in which batches first got a verdict. */
+  verdictNumber: number | undefined;
+  /** The clock of the first member that refused it, including the corrections. */
+  correction: Clock | undefined;
+
+  constructor(number: number, author: string, clock: Clock, isRecorded: boolean) {
+    this.number = number;
+    this.author = author;
+    this.clock = clock;
+    this.isRecorded = isRecorded;
+  }
+
+  get isStored(): boolean {
+    return this.writes.some((write) => write.isStored);
+  }
+
+  get isRefused(): boolean {
+    return this.writes.some((write) => write.isRefused);
+  }
+
+  get isAccepted(): boolean {
+    return this.isStored && !this.isRefused;
+  }
+
+  get name(): string {
+    return `batch ${this.number} of ${this.author}`;
+  }
+}
+
+export const isEditedFlag = ({ fields }: Write): boolean => fields.length === 1 && fields[0] === EDITED;
+export const isRowId = ({ fields }: Write): boolean => fields.length === 1 && fields[0] === ID;
+
+export const engineOf = (store: object): Engine => hostOf(store).slot?.observed?.engine as Engine;
+
+export class Ledger {
+  readonly byPath = new Map<Path, Write[]>();
+  /** Records that also change without a batch: by expiry, by an upload, or by a delete that runs in slices. */
+  readonly untracked = new Set<Path>();
+  readonly #byDot = new Map<string, Write>();
+  #batches: Batch[] = [];
+  #batchCount = 0;
+
+  get batches(): readonly Batch[] {
+    return this.#batches;
+  }
+
+  writeOf({ actor, n }: Dot): Write | undefined {
+    return this.#byDot.get(actor + n);
+  }
+
+  /** Records the local writes of a store or space from now on. Returns a function that stops it. */
+  follow(store: object, author: string, written: (batch: Batch) => void): () => void {
+    const source = sourceOf(store);
+    return source.onWrite((touched) => {
+      const batch = new Batch(this.#batchCount + 1, author, engineOf(store).clock.clone(), !isUnrecorded(source));
+      for (const [path, before] of touched) if (path[0] !== SYSTEM) this.#add(batch, store, path, before);
+      if (batch.writes.length === 0) return;
+      this.#batchCount++;
+      this.#batches.push(batch);
+      written(batch);
+    });
+  }
+
+  #add(batch: Batch, store: object, path: Path, before: readonly Entry[]): void {
+    const after = hostOf(store).entries(path);
+    const old = namesOf(before);
+    const added = after.filter(({ actor, n }) => !old.has(actor + n)).sort((a, b) => a.n - b.n);
+    const entry = added.at(-1);
+    if (entry === undefined ? after.length < before.length : entry.kind === 'live' && entry.expires !== 0)
+      this.untracked.add(path);
+    if (entry === undefined) return;
+    const engine = engineOf(store);
+    const coverage = engine.coverage(engine.read(path), path);
+    const earlier = this.byPath.get(path) ?? [];
+    const isReset = isCounter(path) && added.some(({ kind }) => kind === 'ghost');
+    const { key, fields } = parsePath(path);
+    const write: Write = {
+      batch,
+      path,
+      key,
+      fields,
+      entry: { ...entry, body: Uint8Array.from(entry.body) },
+      seen: new Set(earlier.filter(({ entry: { actor, n } }) => coverage.has(actor, n))),
+      before: shown(path, before),
+      after: shown(path, after),
+      isReset,
+      amount: isCounter(path) ? counterValue(after) - (isReset ? 0n : counterValue(before)) : 0n,
+      isJudged: false,
+      isStored: false,
+      isRefused: false,
+    };
+    batch.writes.push(write);
+    this.byPath.set(path, [...earlier, write]);
+    for (const { actor, n } of added) this.#byDot.set(actor + n, write);
+  }
+
+  /** Forgets a batch that a crash took before it was durable. Its dots may be used again. */
+  erase(batch: Batch): void {
+    this.#batches = this.#batches.filter((other) => other !== batch);
+    for (const [dot, write] of this.#byDot) if (write.batch === batch) this.#byDot.delete(dot);
+    for (const { path } of batch.writes)
+      this.byPath.set(path, this.byPath.get(path)?.filter((write) => write.batch !== batch) ?? []);
+  }
+
+  /** Whether the reference knows the record's value. A document's chunks are compacted, so it does not know those. */
+  isTracked(path: Path): boolean {
+    return !this.untracked.has(path) && !isDocument(path);
+  }
+
+  /**
+   * Returns what the record may read as if only the writes that `counts` selects exist. There are several answers if
+   * values tie in time, because a restored value has another actor.
+   */
+  expected(path: Path, counts: (write: Write) => boolean): string[] {
+    const writes = (this.byPath.get(path) ?? []).filter(counts);
+    const replacing = isCounter(path) ? writes.filter(({ isReset }) => isReset) : writes;
+    const left = writes.filter((write) => !replacing.some(({ seen }) => seen.has(write)));
+    if (isCounter(path)) return [textOfSum(left.reduce((sum, { amount }) => sum + amount, 0n))];
+    const entries = left.map(({ entry }) => entry).filter(({ kind }) => kind === 'live');
+    if (parsePath(path).type !== 'register' || entries.length === 0) return [shown(path, entries)];
+    const latest = Math.max(...entries.map(({ time }) => time));
+    return entries.filter(({ time }) => time === latest).map((entry) => shown(path, [entry]));
+  }
+
+  /** Describes the first record of `data` that differs from the reference. */
+  difference(data: ReadonlyMap<Path, string>, counts: (write: Write) => boolean): string | undefined {
+    for (const path of new Set([...this.byPath.keys(), ...data.keys()])) {
+      if (!this.isTracked(path)) continue;
+      const [actual, expected] = [data.get(path) ?? NOTHING, this.expected(path, counts)];
+      if (!expected.includes(actual))
+        return `${nameOf(path)} is ${actual}, but the accepted batches give ${expected[0]}`;
+    }
+    return undefined;
+  }
+}
+
+/** A batch's line in the story lists this many writes. */
+const LISTED_MAX = 6;
+
+export function describe({ writes }: Batch): string {
+  const rows = new Map(writes.filter(isRowId).map((write) => [write.key, write.after === NOTHING]));
+  const texts = writes.flatMap((write) => {
+    const { path, key, after, amount, isReset } = write;
+    if (isRowId(write)) return `${after === NOTHING ? 'deletes' : 'inserts'} ${key}`;
+    if (isEditedFlag(write) || rows.get(key) === true) return [];
+    const name = rows.has(key) ? nameOf(path).slice(key.length + 1) : nameOf(path);
+    if (isDocument(path)) return `edits ${name}`;
+    if (isCounter(path) && !isReset) return `${name} += ${amount}`;
+    return after === NOTHING ? `removes ${name}` : `${name} = ${after}`;
+  });
+  const all = [...new Set(texts)];
+  return all.slice(0, LISTED_MAX).join(', ') + (all.length > LISTED_MAX ? `, and ${all.length - LISTED_MAX} more` : '');
+}

@@ -1,0 +1,196 @@
+/** The options of `testApp`, and their validation. */
+import { HearsayError } from '../../../crdts/error.ts';
+import { type IssueOptions, issueToken } from '../../auth/issuer.ts';
+import { generateKey } from '../../auth/key.ts';
+import { checkSpaceName } from '../../cluster/space-name.ts';
+import type { Collection } from '../../collections/collection.ts';
+import type { Definition } from '../../collections/definition.ts';
+import type { OpenOptions } from '../../node/options.ts';
+import { splitRules } from '../../store/rule-options.ts';
+import type { Space, Store } from '../../store/store.ts';
+import type { Random } from '../random.ts';
+
+/** The results of `defineCollection`, under names of your choice. */
+export type Definitions = Readonly<Record<string, Definition>>;
+
+export type Collections<D extends Definitions> = { readonly [Name in keyof D]: Collection<D[Name]['fields']> };
+
+/** As for `issueToken`. Without `read`, `write` and `spaces`, the user may write everything in the tested space. */
+export type UserRights = Omit<IssueOptions, 'user'>;
+
+/** To report a violation, return false or, better, a message. */
+export type Verdict = boolean | string | undefined | void;
+
+/** The data on a member. `store` is a `Space` if the option `space` is set. */
+export interface AppMember<D extends Definitions = Definitions> {
+  readonly store: Store | Space;
+  readonly collections: Collections<D>;
+}
+
+/** One run of the app on a user's device. */
+export interface AppDevice<D extends Definitions = Definitions, State = unknown> {
+  readonly user: string;
+  /** A real leaf with the user's token. */
+  readonly store: Store;
+  readonly collections: Collections<D>;
+  /** The result of `start`. */
+  readonly state: State;
+  readonly random: Random;
+  /**
+   * Extends law 5 to work that is not a plain write, such as a document's text or a file's contents. Call it when the app
+   * tells the user that `what` is saved. At the end of the run, `isKept` must find the work on the member, or know that the
+   * app has got it back. It is not asked if the device was lost while it had unsent writes.
+   */
+  readonly expectSaved: (what: string, isKept: (member: Store | Space) => boolean | Promise<boolean>) => void;
+}
+
+/**
+ * Something that a user does. If it returns a promise, the story goes on meanwhile. It may await the store and timers,
+ * but no real I/O. An error fails the test, unless it reports a missing right, a limit, or a closed or offline store.
+ */
+export type AppAction<D extends Definitions = Definitions, State = unknown> = (device: AppDevice<D, State>) => unknown;
+
+export interface AppVersion<D extends Definitions = Definitions, State = unknown> {
+  readonly collections: D;
+  /** Runs whenever the app starts on a device. Open documents here. */
+  readonly start?: ((device: Omit<AppDevice<D>, 'state'>) => State | Promise<State>) | undefined;
+  /** The names appear in the story of a failure. */
+  readonly actions: Readonly<Record<string, AppAction<D, State>>>;
+}
+
+export interface AppTestOptions<
+  D extends Definitions = Definitions,
+  State = unknown,
+  OldD extends Definitions = Definitions,
+  OldState = unknown,
+> extends AppVersion<D, State> {
+  /** From 1 to 8 users, each with one device. With a list, the user starts with its first rights, and is moved among them. */
+  readonly users: Readonly<Record<string, UserRights | readonly UserRights[]>>;
+  /** The members' write rules, as for the option `validate` of `open`. */
+  readonly rules?: OpenOptions['validate'];
+  /** The version before this one. Devices start with either, and switch when they restart. */
+  readonly previous?: AppVersion<OldD, OldState> | undefined;
+  /** Set it if the app offers undo. Users then also undo their steps, which checks law 4. Default: false. */
+  readonly hasUndo?: boolean | undefined;
+  /** Writes the initial data on a member. */
+  readonly setup?: ((member: AppMember<D>) => unknown) | undefined;
+  /** Checked on a member at the end of each run, when all devices have synced. */
+  readonly invariant?: ((member: AppMember<D>) => Verdict | Promise<Verdict>) | undefined;
+  /** Runs the app in this named space. Default: the default space. */
+  readonly space?: string | undefined;
+  /** From 1 to 5. Default: 1. */
+  readonly members?: number | undefined;
+  /** The length of each story, from 1 to 1,000. Default: 40. */
+  readonly steps?: number | undefined;
+  /** Default: 20. */
+  readonly runs?: number | undefined;
+  /** The seed of the first run. Each further run takes the next one. Default: random. */
+  readonly seed?: number | undefined;
+  /** Runs only the steps with these numbers of the story of `seed`, once. A failure says what to pass. */
+  readonly replay?: readonly number[] | undefined;
+}
+
+/** Validated options, with defaults applied. */
+export interface App extends Pick<AppTestOptions, 'rules' | 'setup' | 'invariant' | 'space' | 'replay'> {
+  /** The current version is first. */
+  readonly versions: readonly [AppVersion, ...AppVersion[]];
+  readonly users: ReadonlyMap<string, readonly IssueOptions[]>;
+  readonly hasUndo: boolean;
+  readonly members: number;
+  readonly steps: number;
+  readonly runs: number;
+  readonly seed: number;
+}
+
+const VERSION_OPTIONS = ['collections', 'start', 'actions'];
+const OPTIONS = [
+  ...VERSION_OPTIONS,
+  ...'users rules previous hasUndo setup invariant space members steps runs seed replay'.split(' '),
+];
+
+function refuse(isWrong: boolean, text: string): void {
+  if (isWrong) throw new HearsayError('InvalidOption', text);
+}
+
+const isRecord = (value: unknown): boolean => typeof value === 'object' && value !== null && !Array.isArray(value);
+
+/** Rejects invalid options, so that a test cannot pass without testing anything. Throws `InvalidOption`. */
+export function checkApp(options: AppTestOptions): App {
+  checkVersion(options, 'testApp', OPTIONS);
+  const { previous, rules, setup, invariant, space, replay, hasUndo = false, members = 1, steps = 40 } = options;
+  const { runs = replay === undefined ? 20 : 1, seed = Math.floor(Math.random() * 2 ** 31) } = options;
+  if (previous !== undefined) checkVersion(previous, '`previous`', VERSION_OPTIONS);
+  checkFunctions({ setup, invariant });
+  checkInteger('members', members, 1, 5);
+  checkInteger('steps', steps, 1, 1_000);
+  checkInteger('runs', runs, 1, 2 ** 32);
+  checkInteger('seed', seed, 0, 2 ** 52);
+  refuse(typeof hasUndo !== 'boolean', '`hasUndo` must be true or false.');
+  explain('`rules` is invalid.', () => splitRules({ validate: rules }));
+  if (space !== undefined) explain('`space` is invalid.', () => checkSpaceName(space));
+  if (replay !== undefined) {
+    refuse(options.seed === undefined || runs !== 1, '`replay` needs the `seed` of the failure, and runs only once.');
+    refuse(!Array.isArray(replay), '`replay` must be a list of step numbers.');
+    for (const number of replay) checkInteger('replay', number, 1, steps);
+  }
+  const versions: App['versions'] = previous === undefined ? [options] : [options, previous];
+  const users = usersOf(options);
+  return { versions, users, rules, setup, invariant, space, replay, hasUndo, members, steps, runs, seed };
+}
+
+function checkVersion(version: AppVersion, owner: string, names: readonly string[]): void {
+  refuse(!isRecord(version), `${owner} takes an object with the options ${names.join(', ')}.`);
+  for (const name of Object.keys(version))
+    refuse(!names.includes(name), `${owner} has no option ${name}. Its options are ${names.join(', ')}.`);
+  const { collections, actions, start } = version;
+  refuse(
+    !isRecord(collections) || !Object.values(collections).every((each) => each?.columns instanceof Map),
+    `${owner} needs \`collections\`: an object whose values come from defineCollection(), such as { todos }.`,
+  );
+  refuse(!isRecord(actions) || Object.keys(actions).length === 0, `${owner} needs at least one action.`);
+  for (const [name, action] of Object.entries(actions))
+    refuse(typeof action !== 'function', `The action \`${name}\` must be a function.`);
+  checkFunctions({ start });
+}
+
+function checkFunctions(given: Record<string, unknown>): void {
+  for (const [name, value] of Object.entries(given))
+    refuse(value !== undefined && typeof value !== 'function', `\`${name}\` must be a function.`);
+}
+
+function checkInteger(name: string, value: number, min: number, max: number): void {
+  refuse(!Number.isInteger(value) || value < min || value > max, `\`${name}\` takes integers from ${min} to ${max}.`);
+}
+
+function explain(text: string, check: () => unknown): void {
+  try {
+    check();
+  } catch (error) {
+    throw new HearsayError('InvalidOption', `${text} ${(error as Error).message}`, {}, error);
+  }
+}
+
+function usersOf({ users, space }: AppTestOptions): App['users'] {
+  const count = isRecord(users) ? Object.keys(users).length : 0;
+  refuse(count < 1 || count > 8, 'testApp needs 1 to 8 `users`, such as { ann: {}, bob: { read: [""] } }.');
+  const everything: UserRights = space === undefined ? { write: [''] } : { spaces: [{ name: space, mode: 'write' }] };
+  const key = generateKey();
+  const complete = (user: string, rights: UserRights): IssueOptions => {
+    refuse(!isRecord(rights), `The rights of ${user} must be an object with options of issueToken().`);
+    const isGiven = (rights.read ?? rights.write ?? rights.spaces) !== undefined;
+    const options = { ...(isGiven ? {} : everything), ...rights, user };
+    explain(`The rights of ${user} are invalid.`, () => issueToken(key, options));
+    return options;
+  };
+  return new Map(
+    Object.entries(users).map(([user, given]) => {
+      const all = [given].flat().map((rights) => complete(user, rights));
+      refuse(all[0] === undefined, `The list of the rights of ${user} is empty.`);
+      refuse(
+        space !== undefined && all[0]?.spaces === undefined,
+        `The first rights of ${user} need \`spaces\`, because \`read\` and \`write\` apply to the default space.`,
+      );
+      return [user, all];
+    }),
+  );
+}

@@ -1,0 +1,99 @@
+/** The laws about rows: saving a shown row changes nothing (law 3), and a row is whole (law 2). */
+import { hasCode } from '../../../crdts/error.ts';
+import { endOfPrefix, keyPrefix, parsePath, type Path } from '../../../crdts/path.ts';
+import { namesOf } from '../../../crdts/record.ts';
+import { type Collection, collection } from '../../collections/collection.ts';
+import { type Definition, EDITED, ID } from '../../collections/definition.ts';
+import type { Fields, Patch } from '../../collections/fields.ts';
+import { hostOf } from '../../live/source.ts';
+import type { Space, Store } from '../../store/store.ts';
+import { violation } from './laws.ts';
+import type { AppVersion } from './options.ts';
+import { nameOf, printed, shown } from './values.ts';
+
+interface Found {
+  readonly key: string;
+  readonly id: string;
+  readonly rows: Collection<Fields>;
+}
+
+/** Finds the rows of a collection, also those of `definition.under(prefix)`. */
+function rowsOf(store: Store | Space, definition: Definition): Found[] {
+  return [...store.keys('')].flatMap((key) => {
+    const slash = key.lastIndexOf('/');
+    const [name, id] = [key.slice(0, Math.max(0, slash)), key.slice(slash + 1)];
+    if (!`/${name}`.endsWith(`/${definition.name}`) || store.map(key).field(ID).register().get() !== id) return [];
+    const prefix = name.slice(0, -definition.name.length);
+    return { key, id, rows: collection(store, prefix === '' ? definition : definition.under(prefix)) };
+  });
+}
+
+/**
+ * Saves each row as it is shown, and again with one field taken from the row before it. The batches are abandoned, so the
+ * app's data stays as it is. Returns the number of rows.
+ */
+export function checkSaving(user: string, store: Store, { collections }: AppVersion): number {
+  let count = 0;
+  for (const definition of Object.values(collections)) {
+    let other: Readonly<Record<string, unknown>> | undefined;
+    for (const found of rowsOf(store, definition)) {
+      const row: Readonly<Record<string, unknown>> | undefined = found.rows.get(found.id);
+      if (row === undefined) continue;
+      const check = (changes: object, field?: string): void => {
+        const result = trySaving(store, found, { ...row, ...changes }, field);
+        // The shown value of another row need not be a valid input.
+        if (result === undefined || (field !== undefined && hasCode(result, ['InvalidRow']))) return;
+        const what = field === undefined ? 'unchanged' : `with ${printed(changes)}`;
+        const outcome = typeof result === 'string' ? `writes ${result}` : `throws ${result.message}`;
+        throw violation(3, `On the device of ${user}, saving ${printed(row)} ${what} ${outcome}.`);
+      };
+      check({});
+      const columns = [...definition.columns.values()].filter(
+        ({ name }) => printed(other?.[name]) !== printed(row[name]),
+      );
+      const column = other && columns[count % columns.length];
+      if (column !== undefined) check({ [column.name]: other?.[column.name] }, column.storedName);
+      other = row;
+      count++;
+    }
+  }
+  return count;
+}
+
+const ABANDON = new Error('The batch was only a trial.');
+
+/** Returns the error of the update, or describes a write to any field but `field`. */
+function trySaving(store: Store, { key, id, rows }: Found, values: object, field?: string): Error | string | undefined {
+  const start = keyPrefix(key);
+  const read = () => new Map(hostOf(store).scan(start, endOfPrefix(start)));
+  const isAllowed = (path: Path): boolean =>
+    field !== undefined && [field, EDITED].includes(parsePath(path).fields[0] ?? '');
+  const before = read();
+  let written: string | undefined;
+  try {
+    store.batch(() => {
+      rows.update(id, values as Patch<Fields>);
+      for (const [path, entries] of read()) {
+        const old = before.get(path) ?? [];
+        if (isAllowed(path) || entries.every(({ actor, n }) => namesOf(old).has(actor + n))) continue;
+        written ??= `${shown(path, entries)} to ${nameOf(path)}, which was ${shown(path, old)}`;
+      }
+      throw ABANDON;
+    });
+  } catch (error) {
+    if (error !== ABANDON) return error as Error;
+  }
+  return written;
+}
+
+/** Each row on a member must have the required fields of at least one version. */
+export function checkRowsWhole(store: Store | Space, versions: readonly AppVersion[]): void {
+  const found = versions.flatMap(({ collections }) =>
+    Object.values(collections).flatMap((each) => rowsOf(store, each)),
+  );
+  const whole = new Set(found.filter(({ id, rows }) => rows.get(id) !== undefined).map(({ key }) => key));
+  const broken = found.find(({ key }) => !whole.has(key));
+  if (broken === undefined) return;
+  const issues = broken.rows.problems.get().find(({ id }) => id === broken.id)?.issues;
+  throw violation(2, `The row ${broken.key} exists, but no version of the app can read it: ${printed(issues)}.`);
+}

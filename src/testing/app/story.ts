@@ -1,0 +1,69 @@
+/**
+ * A story: what the users of `testApp` do, and what happens to their devices. It depends only on the seed and the
+ * options. Any subset of its steps is a valid story, which shrinking and `replay` rely on.
+ */
+import { Random } from '../random.ts';
+import type { App } from './options.ts';
+
+export type Happening =
+  /** Runs `count` actions, which the step's seed picks from the version that the device has then. */
+  | { readonly type: 'act'; readonly count: number }
+  | { readonly type: 'undo' }
+  | { readonly type: 'offline'; readonly isSilent: boolean }
+  | { readonly type: 'online'; readonly isSlow: boolean }
+  /** Goes online, and waits until the device has synced. */
+  | { readonly type: 'sync' }
+  | { readonly type: 'restart'; readonly isCrash: boolean; readonly version: number }
+  /** Uploads over a slow line, which is cut `messageCount` messages after the first that a member has taken. */
+  | { readonly type: 'interrupt'; readonly messageCount: number; readonly isLost: boolean }
+  | { readonly type: 'rights'; readonly index: number; readonly isRevoked: boolean };
+
+export type Step = Happening & {
+  /** Its place in the whole story, from 1. */
+  readonly number: number;
+  readonly user: string;
+  readonly seed: number;
+  /** The time until the next step. */
+  readonly pauseMs: number;
+};
+
+/** From less than a commit to several anti-entropy rounds. */
+const PAUSES_MS = [1, 1, 2, 10, 30, 100, 400, 1_500];
+
+export function storyOf({ users, versions, hasUndo, steps }: App, seed: number): Step[] {
+  const random = Random.of(seed);
+  const offline = new Set<string>();
+  // Some stories are calm, so that long sequences of accepted steps occur too.
+  const faults = random.pick([0.3, 1, 1, 2]);
+  let user = random.pick([...users.keys()]);
+  return Array.from({ length: steps }, (_, i) => {
+    if (random.chance(0.5)) user = random.pick([...users.keys()]);
+    const rightsCount = users.get(user)?.length ?? 1;
+    const isOffline = offline.has(user);
+    const type = random.weighted<Happening['type']>({
+      act: 12,
+      undo: hasUndo ? 3 : 0,
+      offline: isOffline ? 0 : 3 * faults,
+      online: isOffline ? 1 : 0.3,
+      sync: 1.5,
+      restart: faults,
+      interrupt: isOffline ? 2 * faults : 0,
+      rights: rightsCount > 1 ? 1.5 * faults : 0,
+    });
+    const happenings: { [Type in Happening['type']]: Omit<Extract<Happening, { type: Type }>, 'type'> } = {
+      act: { count: isOffline && random.chance(0.2) ? random.between(3, 15) : 1 },
+      undo: {},
+      offline: { isSilent: random.chance(0.3) },
+      online: { isSlow: random.chance(0.4) },
+      sync: {},
+      restart: { isCrash: random.chance(0.6), version: random.int(versions.length) },
+      interrupt: { messageCount: random.pick([0, 0, 1, 3]), isLost: random.chance(0.6) },
+      rights: { index: random.int(rightsCount), isRevoked: random.chance(0.5) },
+    };
+    const happening = { type, ...happenings[type] } as Happening;
+    if (type === 'offline') offline.add(user);
+    if (type === 'online' || type === 'sync' || (happening.type === 'interrupt' && happening.isLost))
+      offline.delete(user);
+    return { ...happening, number: i + 1, user, seed: random.int(2 ** 32), pauseMs: random.pick(PAUSES_MS) };
+  });
+}

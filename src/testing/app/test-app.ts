@@ -1,0 +1,115 @@
+/**
+ * For app authors: runs an app's collections, rules and actions on real stores, with simulated time, network and disks.
+ * docs/guides/APPS.md has a recipe.
+ *
+ *     await testApp({
+ *       collections: { todos },
+ *       rules: [schemaRule(todos)],
+ *       users: { ann: {}, bob: [{}, { read: [''] }] },
+ *       actions: { add: ({ collections, random }) => collections.todos.insert({ title: `todo ${random.int(100)}` }) },
+ *     });
+ *
+ * Each run plays a random story (story.ts), in which devices go offline, restart, are lost during an upload, change
+ * their version and lose rights. It checks the five laws (laws.ts) and the app's invariant. A failing story is shrunk.
+ */
+import { HearsayError } from '../../../crdts/error.ts';
+import { SimulationFailure } from '../failure.ts';
+import { fewerSteps } from '../shrink.ts';
+import { type App, type AppTestOptions, checkApp, type Definitions } from './options.ts';
+import { currentProcess } from './scheduler.ts';
+import { type Step, storyOf } from './story.ts';
+import { World } from './world.ts';
+
+export interface AppTestReport {
+  readonly runs: number;
+  /** The seed of the first run. */
+  readonly seed: number;
+  /** How often each action, fault and verdict occurred, such as `batches refused`. It shows what the runs have covered. */
+  readonly counts: Readonly<Record<string, number>>;
+}
+
+interface Failed {
+  readonly story: readonly Step[];
+  readonly failure: SimulationFailure;
+  readonly lines: readonly string[];
+}
+
+/** The most runs that are spent on shrinking. They take some seconds. */
+const TRIES_MAX = 150;
+/** If this many steps store nothing, the options are wrong. */
+const STEPS_ENOUGH = 200;
+
+/** Runs replace globals, so calls take turns. */
+let queue: Promise<unknown> = Promise.resolve();
+
+/**
+ * Rejects with `InvalidOption`, or with `InvariantViolated`, whose message has the story and says how to replay it. Its
+ * facts are `seed`, `replay` and `violation`: `Law1` to `Law5`, `Invariant`, `Threw` or `Stuck`. If code threw an error,
+ * that is its `cause`.
+ */
+export async function testApp<
+  D extends Definitions,
+  State = undefined,
+  OldD extends Definitions = Definitions,
+  OldState = undefined,
+>(options: AppTestOptions<D, State, OldD, OldState>): Promise<AppTestReport> {
+  if (currentProcess() !== undefined)
+    throw new HearsayError('InvalidOption', 'testApp cannot be called inside testApp.');
+  const app = checkApp(options as unknown as AppTestOptions);
+  const report = queue.then(() => runAll(app));
+  queue = report.catch(() => {});
+  return report;
+}
+
+async function runAll(app: App): Promise<AppTestReport> {
+  const { runs, seed: first, replay } = app;
+  const counts: Record<string, number> = {};
+  for (let seed = first; seed < first + runs; seed++) {
+    const story = storyOf(app, seed).filter(({ number }) => replay?.includes(number) ?? true);
+    const world = new World(app, seed);
+    const failed = await play(world, story);
+    if (failed !== undefined) throw errorOf(seed, replay === undefined ? await shrunk(app, seed, failed) : failed);
+    for (const [name, count] of world.counts) counts[name] = (counts[name] ?? 0) + count;
+  }
+  if (replay === undefined && runs * app.steps >= STEPS_ENOUGH && counts['batches accepted'] === undefined) {
+    const text = `No write of any action was accepted, so nothing was tested. Check the rights and the rules. Counts: ${JSON.stringify(counts)}`;
+    throw new HearsayError('InvalidOption', text, { counts });
+  }
+  return { runs, seed: first, counts };
+}
+
+async function play(world: World, story: readonly Step[]): Promise<Failed | undefined> {
+  try {
+    await world.run(story);
+    return undefined;
+  } catch (error) {
+    const failure =
+      error instanceof SimulationFailure
+        ? error
+        : new SimulationFailure('Threw', `A task threw ${String(error)}`, error);
+    return { story, failure, lines: world.lines };
+  }
+}
+
+/** Returns a shorter story that fails in the same way. */
+async function shrunk(app: App, seed: number, failed: Failed): Promise<Failed> {
+  let best = failed;
+  for (let tries = 0, length = Infinity; best.story.length < length; ) {
+    length = best.story.length;
+    const search = fewerSteps(best.story);
+    for (let next = search.next(); next.done !== true && tries++ < TRIES_MAX; ) {
+      const candidate = await play(new World(app, seed), next.value);
+      const isSame = candidate?.failure.code === failed.failure.code;
+      if (isSame) best = candidate;
+      next = search.next(isSame);
+    }
+  }
+  return best;
+}
+
+function errorOf(seed: number, { story, failure, lines }: Failed): HearsayError {
+  const replay = story.map(({ number }) => number);
+  const again = `To run this story again, pass { seed: ${seed}, runs: 1, replay: [${replay.join(', ')}] }.`;
+  const text = `${failure.message}\n\n${lines.join('\n')}\n\n${again}`;
+  return new HearsayError('InvariantViolated', text, { seed, replay, violation: failure.code }, failure.cause);
+}

@@ -1,0 +1,62 @@
+/** What a record reads as, in a form that can be compared and printed. */
+import { createHash } from 'node:crypto';
+import { inspect } from 'node:util';
+import { documentsAt } from '../../../crdts/chunk-path.ts';
+import { keyRange, parsePath, type Path, typeOf } from '../../../crdts/path.ts';
+import { type Entry, liveEntries } from '../../../crdts/record.ts';
+import { counterValue } from '../../../crdts/types/counter.ts';
+import { byPrecedence, decodeValue } from '../../../crdts/types/register.ts';
+import { isOn } from '../../../crdts/types/toggle.ts';
+import { hostOf } from '../../live/source.ts';
+
+/** Also stands for a counter at 0, and for a flag or element that is off. */
+export const NOTHING = 'nothing';
+
+/** A longer value is cut, and ends with a hash. */
+const TEXT_CHARS_MAX = 48;
+
+export const isCounter = (path: Path): boolean => typeOf(path) === 'counter';
+export const isDocument = (path: Path): boolean => documentsAt(path) !== null;
+
+export const textOfSum = (sum: bigint): string => (sum === 0n ? NOTHING : String(sum));
+
+/** Values are equal if their texts are. An expired value reads as `NOTHING`. */
+export function shown(path: Path, entries: readonly Entry[]): string {
+  if (isCounter(path)) return textOfSum(counterValue(entries));
+  const [winner] = liveEntries(entries, Date.now()).toSorted(byPrecedence);
+  if (winner === undefined) return NOTHING;
+  if (typeOf(path) !== 'register' || parsePath(path).element !== undefined)
+    return isOn(entries, Date.now()) ? 'true' : NOTHING;
+  return textOfBody(winner.body);
+}
+
+const texts = new WeakMap<Uint8Array, string>();
+
+export function textOfBody(body: Uint8Array): string {
+  let text = texts.get(body) ?? printed(decodeValue(body));
+  if (text.length > TEXT_CHARS_MAX && !texts.has(body))
+    text = `${text.slice(0, TEXT_CHARS_MAX / 2)}… #${createHash('sha256').update(body).digest('hex').slice(0, 8)}`;
+  texts.set(body, text);
+  return text;
+}
+
+export const printed = (value: unknown): string =>
+  inspect(value, { breakLength: Infinity, depth: TEXT_CHARS_MAX, compact: true });
+
+/** Such as `todos/7.tags['red']`. */
+export function nameOf(path: Path): string {
+  const { key, fields, element } = parsePath(path);
+  if (isDocument(path)) return `the document ${key}`;
+  return [key, ...fields].join('.') + (element === undefined ? '' : `[${printed(element)}]`);
+}
+
+/** Returns what each record of a store or space reads as. Those that read as `NOTHING` are left out. */
+export function dataOf(store: object): Map<Path, string> {
+  const { start, end } = keyRange('');
+  const data = new Map<Path, string>();
+  for (const [path, entries] of hostOf(store).scan(start, end)) {
+    const text = shown(path, entries);
+    if (text !== NOTHING) data.set(path, text);
+  }
+  return data;
+}

@@ -1,0 +1,181 @@
+/**
+ * Laws 1 and 2. Watches how members judge and store batches, and compares that with the ledger.
+ *
+ * A verdict is a function of the batch and the member's data. So the verdicts equal those of a member that got each batch
+ * online, in the same order, if every batch is judged alone, in its device's order, and on the data that the earlier
+ * accepted batches give. That is what is checked, which needs no second copy of the rules or the quota.
+ *
+ * With several members, each judges on the data that has reached it, so only the final data is compared. They may also
+ * disagree about a batch. Either outcome is then correct, if it is whole.
+ */
+import type { Engine } from '../../../crdts/engine.ts';
+import { keyRange, type Path, SYSTEM, typeOf } from '../../../crdts/path.ts';
+import { type Entry, ofKind } from '../../../crdts/record.ts';
+import { decodeValue } from '../../../crdts/types/register.ts';
+import { descriptionIn } from '../../protocol/files.ts';
+import type { Change, ProposedWrite } from '../../replica/rules/rule.ts';
+import type { Rules } from '../../replica/rules/rules.ts';
+import { violation } from './laws.ts';
+import type { Batch, Ledger, Write } from './ledger.ts';
+import { isDocument, nameOf, shown, textOfSum } from './values.ts';
+
+/** The outcomes of this many disputed batches are tried in all combinations. */
+const DISPUTED_MAX = 10;
+
+export interface VerdictsParts {
+  readonly ledger: Ledger;
+  readonly hasRules: boolean;
+  readonly isOneMember: boolean;
+  readonly note: (text: string, counted: string) => void;
+  /** A member would catch an error that is thrown inside its work. */
+  readonly fail: (error: Error) => void;
+}
+
+export class Verdicts {
+  readonly #parts: VerdictsParts;
+  readonly #ledger: Ledger;
+  #count = 0;
+  /** The batch that a member is putting to the rules. */
+  #judged: Batch | undefined;
+
+  constructor(parts: VerdictsParts) {
+    this.#parts = parts;
+    this.#ledger = parts.ledger;
+  }
+
+  /** Observes the calls of one member's replica to its rules. It changes none of their results. */
+  watch(member: string, rules: Rules, engine: Engine): void {
+    const [judge, revert, changed] = [rules.judge.bind(rules), rules.revert.bind(rules), rules.changed.bind(rules)];
+    const allowed = new Set<Write>();
+    rules.judge = (changes, ...rest) => {
+      const writes = this.#writesOf(changes);
+      this.#judging(member, writes, engine);
+      const refusal = judge(changes, ...rest);
+      this.#judged = undefined;
+      // A verdict counts only when it is carried out. The member may postpone the batch.
+      for (const write of writes) {
+        if (refusal === null) allowed.add(write);
+        else allowed.delete(write);
+      }
+      return refusal;
+    };
+    rules.revert = (changes, refusal, ...rest) => {
+      const writes = this.#writesOf(changes);
+      const batches = new Set(writes.map(({ batch }) => batch));
+      for (const batch of batches)
+        this.#decided(batch, `${member} refuses ${batch.name}: ${refusal.reason}`, 'refused');
+      for (const write of writes) write.isRefused = true;
+      const result = revert(changes, refusal, ...rest);
+      for (const batch of batches) batch.correction ??= engine.clock.clone();
+      return result;
+    };
+    rules.changed = (path, before, after) => {
+      changed(path, before, after);
+      if (path[0] === SYSTEM) return;
+      if (isFile(path, after.entries)) this.#ledger.untracked.add(path);
+      for (const write of after.entries.flatMap((entry) => this.#ledger.writeOf(entry) ?? [])) {
+        // Members store the totals of a refused addition too, with a correction that cancels them.
+        if (write.isStored || (write.isRefused && !allowed.has(write))) continue;
+        if (!write.batch.isStored) this.#decided(write.batch, `${member} accepts ${write.batch.name}`, 'accepted');
+        write.isStored = true;
+      }
+    };
+  }
+
+  #writesOf(changes: readonly Change[]): Write[] {
+    return changes.flatMap(({ added }) => added.flatMap((entry) => this.#ledger.writeOf(entry) ?? []));
+  }
+
+  #decided(batch: Batch, text: string, verdict: string): void {
+    batch.verdictNumber ??= ++this.#count;
+    this.#parts.note(text, `batches ${verdict}`);
+  }
+
+  #judging(member: string, writes: readonly Write[], engine: Engine): void {
+    const { isOneMember, fail } = this.#parts;
+    const [batch, other] = new Set(writes.map((write) => write.batch));
+    if (batch === undefined) return;
+    if (other !== undefined) return fail(violation(1, `${member} judges ${batch.name} and ${other.name} as one.`));
+    for (const write of writes) write.isJudged = true;
+    if (!isOneMember) return;
+    this.#judged = batch;
+    const { start, end } = keyRange('');
+    const data = new Map(Array.from(engine.rows(start, end), ([path, { entries }]) => [path, shown(path, entries)]));
+    const difference = this.#ledger.difference(data, ({ isStored }) => isStored);
+    if (difference !== undefined) fail(violation(1, `When ${member} judges ${batch.name}, ${difference}.`));
+  }
+
+  /** A rule that allows everything. It checks the sum that the app's rules are given, which is not a stored value. */
+  readonly rule = ({ type, key, fields, newValue = 0 }: ProposedWrite): true => {
+    const batch = type === 'counter' ? this.#judged : undefined;
+    const write = batch?.writes.find(
+      (each) => each.key === key && typeOf(each.path) === type && String(each.fields) === String(fields),
+    );
+    if (write === undefined || !this.#ledger.isTracked(write.path)) return true;
+    const [expected] = this.#ledger.expected(write.path, (each) => each.isStored || each === write);
+    if (textOfSum(BigInt(newValue as number)) !== expected) {
+      const text = `The rules are told that ${write.batch.name} makes ${nameOf(write.path)} ${Number(newValue)}, instead of ${expected}.`;
+      this.#parts.fail(violation(1, text));
+    }
+    return true;
+  };
+
+  /** Law 2. Call when nothing is in transit. */
+  checkWhole(): void {
+    for (const batch of this.#ledger.batches) {
+      const stored = batch.writes.find(({ isStored }) => isStored);
+      const missing = batch.writes.find((write) => !write.isStored && !this.isReplaced(write));
+      if (stored === undefined || missing === undefined || stored.isRefused) continue;
+      const text = `Of ${batch.name}, members stored ${nameOf(stored.path)}, but not ${nameOf(missing.path)}.`;
+      throw violation(2, text);
+    }
+  }
+
+  /** Whether an accepted write of the same device has taken its place. Without rules, nobody can tell that it was skipped. */
+  isReplaced(write: Write): boolean {
+    const later = this.#ledger.byPath.get(write.path) ?? [];
+    return !write.isRefused && later.some((other) => other.isStored && other.seen.has(write));
+  }
+
+  /** Law 1, for the batches of one device, oldest first. Leave out those that were withheld. */
+  checkOrder(batches: readonly Batch[]): void {
+    const { hasRules } = this.#parts;
+    let previous: Batch | undefined;
+    for (const batch of batches) {
+      const { verdictNumber, writes } = batch;
+      const unjudged = writes.find((write) => !write.isJudged && (write.isStored || this.isReplaced(write)));
+      if (hasRules && unjudged !== undefined)
+        throw violation(1, `The rules never judged ${nameOf(unjudged.path)} = ${unjudged.after} of ${batch.name}.`);
+      if (verdictNumber === undefined && writes.every((write) => this.isReplaced(write))) continue;
+      // Without rules, successive batches may be stored in one step.
+      const isLate = hasRules
+        ? (previous?.verdictNumber ?? Infinity) > (verdictNumber ?? Infinity)
+        : previous?.verdictNumber === undefined;
+      if (previous !== undefined && verdictNumber !== undefined && isLate) {
+        const when = previous.verdictNumber === undefined ? 'never got one' : 'got one later';
+        throw violation(1, `There is a verdict on ${batch.name}, but ${previous.name} ${when}.`);
+      }
+      previous = batch;
+    }
+  }
+
+  /** Law 1, for the final data of a member. */
+  checkData(member: string, data: ReadonlyMap<Path, string>): void {
+    const ledger = this.#ledger;
+    const disputed = ledger.batches.filter(({ isStored, isRefused }) => isStored && isRefused).slice(0, DISPUTED_MAX);
+    const differenceIf = (kept: number): string | undefined =>
+      ledger.difference(data, (write) => {
+        const index = disputed.indexOf(write.batch);
+        if (index >= 0) return ((kept >> index) & 1) === 1;
+        return !write.batch.isRefused && (write.isStored || this.isReplaced(write));
+      });
+    for (let kept = 0; kept < 2 ** disputed.length; kept++) if (differenceIf(kept) === undefined) return;
+    throw violation(1, `In the end, on ${member}, ${differenceIf(0)}.`);
+  }
+}
+
+/** A member writes the description of a file when its upload ends. */
+const isFile = (path: Path, entries: readonly Entry[]): boolean =>
+  typeOf(path) === 'register' &&
+  !isDocument(path) &&
+  ofKind(entries, 'live').some(({ body }) => descriptionIn(decodeValue(body)) !== undefined);
