@@ -14,7 +14,8 @@
  * and keeps those that arrived in the meantime.
  */
 import { Reader, Writer } from './bytes.ts';
-import { chunksPrefix, isMarker, kindOfField, type Marker, markerPath, slotPath } from './chunk-path.ts';
+import { chunksPrefix, isMarker, kindOfField, type Marker, markerPath, slotPath, writerAfter } from './chunk-path.ts';
+import type { Actor } from './dot.ts';
 import { HearsayError } from './error.ts';
 import type { Host, Place } from './handles.ts';
 import { fieldPrefix, type Path, typed } from './path.ts';
@@ -78,6 +79,8 @@ export class DocumentLog<W> {
   #slot = 0;
   /** The paths of the most recently written change. */
   written: readonly Path[] = [];
+  /** If set, the names of new slots carry it. See `writerAfter`. */
+  refusalTime: number | undefined;
 
   /**
    * Opens the log of the document at `place`, which is a key or a map field. `kind` names the library that interprets
@@ -99,23 +102,8 @@ export class DocumentLog<W> {
    * Yields all chunks in no particular order. Skips corrupt chunks and calls `damaged` for each. A peer resends them,
    * as it does any corrupt record.
    */
-  *chunks({ damaged, known, fields }: ChunksOptions = {}): Generator<Chunk> {
-    const long = new Map<string, Piece[]>();
-    for (const [path, entries] of this.#records(fields)) {
-      for (const entry of liveEntries(entries, 0)) {
-        if (known?.has(entry.actor + entry.n) === true) continue;
-        const piece = pieceOf(path, entry);
-        const chunk = piece && (piece.length > PART_BYTES ? 'part' : chunkOf([piece], piece.bytes));
-        if (piece === null || chunk === null) damaged?.();
-        else if (chunk !== 'part') yield chunk;
-        else if (long.get(piece.whole)?.push(piece) === undefined) long.set(piece.whole, [piece]);
-      }
-    }
-    for (const pieces of long.values()) {
-      const chunk = chunkOf(pieces, joined(pieces));
-      if (chunk === null) damaged?.();
-      else yield chunk;
-    }
+  chunks(options: ChunksOptions = {}): Generator<Chunk> {
+    return chunksIn(this.#records(options.fields), options);
   }
 
   get isEmpty(): boolean {
@@ -200,11 +188,42 @@ export class DocumentLog<W> {
     const { positions } = this.#host;
     if (positions === undefined) throw new HearsayError('StorageReadOnly', 'This document is read-only.', {});
     this.#writer ||= positions.between(null, null);
+    const name = this.refusalTime === undefined ? this.#writer : writerAfter(this.#writer, this.refusalTime);
     for (;;) {
-      const path = slotPath(this.#map, this.kind, this.#writer, this.#slot++);
+      const path = slotPath(this.#map, this.kind, name, this.#slot++);
       if (liveEntries(this.#host.entries(path), 0).length === 0) return path;
     }
   }
+}
+
+function* chunksIn(
+  records: Iterable<readonly [Path, readonly Entry[]]>,
+  { damaged, known }: ChunksOptions,
+): Generator<Chunk> {
+  const long = new Map<string, Piece[]>();
+  for (const [path, entries] of records) {
+    for (const entry of liveEntries(entries, 0)) {
+      if (known?.has(entry.actor + entry.n) === true) continue;
+      const piece = pieceOf(path, entry);
+      const chunk = piece && (piece.length > PART_BYTES ? 'part' : chunkOf([piece], piece.bytes));
+      if (piece === null || chunk === null) damaged?.();
+      else if (chunk !== 'part') yield chunk;
+      else if (long.get(piece.whole)?.push(piece) === undefined) long.set(piece.whole, [piece]);
+    }
+  }
+  for (const pieces of long.values()) {
+    const chunk = chunkOf(pieces, joined(pieces));
+    if (chunk === null) damaged?.();
+    else yield chunk;
+  }
+}
+
+/** Returns the changes in these payloads of slots, which are in no log. Skips chunks that are incomplete. */
+export function chunksAmong(payloads: readonly Uint8Array[]): Uint8Array[] {
+  const entries = payloads.map(
+    (body, n): Entry => ({ actor: '' as Actor, n, time: 0, kind: 'live', expires: 0, body }),
+  );
+  return Array.from(chunksIn([['', entries]], {}), ({ bytes }) => bytes);
 }
 
 /** Returns the kinds of the documents stored at a place. */

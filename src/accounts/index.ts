@@ -1,3 +1,11 @@
 /** `hearsay/accounts`: hands writes that cannot be saved back to the app. See docs/guides/ACCOUNTS.md. */
-export { type RefusedWrite, type RefusedWrites, refusedWrites } from './refused.ts';
-export { type WithheldWrite, type WithheldWrites, withheldWrites } from './withheld.ts';
+export type { Unsaved, UnsavedDocument, UnsavedRow, UnsavedWrite } from './describe.ts';
+export {
+  type RefusedAction,
+  type RefusedActions,
+  refusedActions,
+  type RefusedWrite,
+  type RefusedWrites,
+  refusedWrites,
+} from './refused.ts';
+export { describeWithheld, type WithheldWrite, type WithheldWrites, withheldWrites } from './withheld.ts';

@@ -1,4 +1,6 @@
 /** The writes that a leaf cannot send because its token has stopped allowing them, as a live value. */
+import type { Value } from '../../crdts/value.ts';
+import type { Definition } from '../collections/definition.ts';
 import { type Live, LiveValue } from '../live/live.ts';
 import { share } from '../live/sharing.ts';
 import { hostOf, type Source, sourceOf } from '../live/source.ts';
@@ -6,6 +8,7 @@ import { check } from '../node/checks.ts';
 import type { Write } from '../node/write.ts';
 import type { AppStore } from '../store/app-store.ts';
 import { idle } from '../system/timers.ts';
+import { describe, type Unsaved, type UnsavedWrite } from './describe.ts';
 import { keyOfId, withheldIn, type WithheldWrite } from './withheld-items.ts';
 
 export type { WithheldWrite };
@@ -30,6 +33,17 @@ export function withheldWrites(store: AppStore<Write>): WithheldWrites {
   const source = sourceOf(store);
   if (!lists.has(source)) lists.set(source, listOf(source));
   return lists.get(source) as WithheldWrites;
+}
+
+/** Describes withheld writes like a refused action: as changes to the rows of `collections`, documents and other keys. */
+export function describeWithheld(items: readonly WithheldWrite[], collections: readonly Definition[] = []): Unsaved {
+  const writes = items.map(({ key, fields, type, value, isDelete }): UnsavedWrite => {
+    const isOn = isDelete ? undefined : true;
+    if (type.startsWith('set')) return { key, fields, type, element: value as Value, value: isOn };
+    if (type.startsWith('flag')) return { key, fields, type, value: value === true || undefined };
+    return { key, fields, type, value: type === 'document' ? isOn : value };
+  });
+  return describe(writes, collections);
 }
 
 function listOf(source: Source): WithheldWrites {

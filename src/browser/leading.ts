@@ -14,6 +14,7 @@ import type { Birth } from '../storage/indexeddb/indexeddb-frames.ts';
 import type { Frame } from '../storage/indexeddb/rolling-log.ts';
 import type { Node } from '../node/node.ts';
 import type { ReplicatedOptions } from '../node/write.ts';
+import type { StoredRefusal } from '../replica/stored-refusals.ts';
 import type { Store, SyncedOptions } from '../store/store.ts';
 import type { LeafMemory } from '../store/standing.ts';
 import type { WritingHost } from '../store/store-host.ts';
@@ -338,6 +339,8 @@ function answersOf({ store, node, host }: LeadingParts): {
     ready: store.ready.bind(store),
     hold: store.hold.bind(store),
     forget: (key: string) => host.slot?.forget?.(key),
+    changeRefusals: (removed: readonly string[], added: readonly StoredRefusal[]) =>
+      host.slot?.changeRefusals?.(removed, added),
     copies: store.copies.bind(store),
     join: store.join.bind(store),
     remove: store.remove.bind(store),

@@ -90,6 +90,14 @@ export class PageStore extends Handles<Write> implements Shown {
         {},
         key,
       );
+    at.host.slot.changeRefusals = (removed, added) =>
+      at.wherever(
+        async (store) => (store as unknown as { host: WritingHost }).host.slot?.changeRefusals?.(removed, added),
+        'changeRefusals',
+        {},
+        removed,
+        added,
+      );
     this.#config = config;
     this.#at = at;
     this.#words = new BroadcastChannel(`hearsay: ${config.name} (presence)`);

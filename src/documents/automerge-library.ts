@@ -13,7 +13,7 @@
  */
 import * as Automerge from '@automerge/automerge';
 import { concat, Reader } from '../../crdts/bytes.ts';
-import type { Library, Rest } from './library.ts';
+import type { DocumentRefusal, Library, Rest } from './library.ts';
 
 /** A block is 4 magic bytes, a checksum of 4, a type, a length (LEB128) and that many bytes. */
 const TYPE_AT = 8;
@@ -25,6 +25,7 @@ export interface AutomergeListeners {
   /** There is something to store. */
   readonly changed: () => void;
   readonly deleted: () => void;
+  readonly refused: (refusal: DocumentRefusal) => void;
   /** All chunks of the log. */
   readonly stored: () => Iterable<Uint8Array>;
 }
@@ -33,6 +34,7 @@ export class AutomergeLibrary<T> implements Library {
   doc: Automerge.Doc<T> = Automerge.init<T>();
   readonly applied: () => void;
   readonly deleted: () => void;
+  readonly refused: (refusal: DocumentRefusal) => void;
   readonly #listeners: AutomergeListeners;
   /** Everything up to these heads is in the log or in `#changes`. */
   #heads: Automerge.Heads = [];
@@ -44,6 +46,7 @@ export class AutomergeLibrary<T> implements Library {
     this.#listeners = listeners;
     this.applied = listeners.applied;
     this.deleted = listeners.deleted;
+    this.refused = listeners.refused;
   }
 
   apply(change: Uint8Array): void {
@@ -109,8 +112,7 @@ export class AutomergeLibrary<T> implements Library {
   }
 
   compare(changes: readonly Uint8Array[]): Rest {
-    let stored = Automerge.init<T>();
-    for (const change of changes) stored = load(stored, change, () => {});
+    const stored = loadAll<T>(changes);
     const isAll = isSame(Automerge.getHeads(stored), Automerge.getHeads(this.doc));
     const missing = missingIn(stored);
     Automerge.free(stored);
@@ -123,6 +125,10 @@ export class AutomergeLibrary<T> implements Library {
     return concat(changes);
   }
 }
+
+/** Returns a new document with every readable change. */
+export const loadAll = <T>(changes: readonly Uint8Array[]): Automerge.Doc<T> =>
+  changes.reduce((doc, change) => load(doc, change, () => {}), Automerge.init<T>());
 
 /** Applies every readable block of `chunk`, and calls `unreadable` for the others. */
 function load<T>(doc: Automerge.Doc<T>, chunk: Uint8Array, unreadable: (error: unknown) => void): Automerge.Doc<T> {

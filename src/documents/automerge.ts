@@ -12,15 +12,20 @@ import * as Automerge from '@automerge/automerge';
 import { DocumentLog } from '../../crdts/document-log.ts';
 import { HearsayError } from '../../crdts/error.ts';
 import { Emitter } from '../store/emitter.ts';
-import { AutomergeLibrary } from './automerge-library.ts';
+import { AutomergeLibrary, loadAll } from './automerge-library.ts';
 import { Keeper } from './keeper.ts';
-import type { DocumentStore } from './library.ts';
+import type { DocumentRefusal, DocumentStore } from './library.ts';
+import { withRefusedChanges } from './refused-edits.ts';
+
+export type { DocumentRefusal };
 
 const KIND = 'automerge';
 
 export interface DocumentEvents<T> {
   /** The document was deleted. A further local change restores all of it, so an app may prefer to close it. */
   deleted: [];
+  /** `refusal` was set, and the edits that were on their way have come back. An `error` follows. */
+  refused: [refusal: DocumentRefusal];
   /** The document changed, locally or on another replica. */
   change: [value: Automerge.Doc<T>];
   /**
@@ -36,6 +41,18 @@ export interface DocumentEvents<T> {
 export const document = <T = Record<string, unknown>>(store: DocumentStore, key: string): AutomergeDocument<T> =>
   new AutomergeDocument<T>(store, key);
 
+/**
+ * Returns a document with the stored content and all edits of this device that were refused and not dismissed, or null
+ * if there are none.
+ */
+export function refusedDocument<T = Record<string, unknown>>(
+  store: DocumentStore,
+  key: string,
+): Automerge.Doc<T> | null {
+  const changes = withRefusedChanges(store, key, KIND);
+  return changes === null ? null : loadAll<T>(changes);
+}
+
 export class AutomergeDocument<T> {
   readonly key: string;
   readonly #emitter = new Emitter<DocumentEvents<T>>();
@@ -50,6 +67,7 @@ export class AutomergeDocument<T> {
       applied: () => this.#tell(),
       changed: () => this.#keeper.changed(),
       deleted: () => this.#emitter.emitSafely('deleted'),
+      refused: (refusal) => this.#emitter.emitSafely('refused', refusal),
       stored: () => Array.from(new DocumentLog(store.key(key), KIND).chunks(), ({ bytes }) => bytes),
     });
     // Errors from loading are reported once the caller has had a chance to listen.
@@ -125,7 +143,15 @@ export class AutomergeDocument<T> {
     return this;
   }
 
-  /** Resolves once all local changes so far are durable. Rejects if the store refuses one; a later call or change tries again. */
+  /**
+   * Set once a member has refused an edit that this document holds. Later changes are then handed back instead of saved.
+   * Open the document anew to continue.
+   */
+  get refusal(): DocumentRefusal | null {
+    return this.#keeper.refusal;
+  }
+
+  /** Resolves once all local changes so far are durable. Rejects if the store refuses one; a later call or change tries again. Rejects with `WriteRefused` once `refusal` is set. */
   saved(): Promise<void> {
     return this.#keeper.saved();
   }

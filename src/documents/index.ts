@@ -3,5 +3,5 @@
  * `hearsay/automerge` are built on it. To support another library, implement `Library` and pass it to a `Keeper`.
  */
 export { Keeper } from './keeper.ts';
-export type { DocumentStore, Library, Rest } from './library.ts';
+export type { DocumentRefusal, DocumentStore, Library, Rest } from './library.ts';
 export { type Chunk, type ChunksOptions, DocumentLog } from '../../crdts/document-log.ts';

@@ -14,16 +14,26 @@
  *   log may lack earlier changes, and the in-memory document is *detached*: its next write is the whole document, with
  *   a new marker. A document stored by a release without markers is detached too.
  *
+ * A member may refuse a chunk long after it was written. No library can take a change back, so a keeper whose document
+ * holds a refused chunk *stops*: it writes nothing more to the log, and hands later changes back (refused-edits.ts).
+ * Members refuse what it wrote before it knew (src/replica/rules/document-barriers.ts).
+ *
  * Only local changes and deletes cause writes. Applying a chunk never does, so idle editors cannot keep each other
  * busy.
  */
 import type { Marker } from '../../crdts/chunk-path.ts';
+import { Clock } from '../../crdts/clock.ts';
 import { type Chunk, DocumentLog } from '../../crdts/document-log.ts';
+import type { Actor } from '../../crdts/dot.ts';
+import { HearsayError } from '../../crdts/error.ts';
+import { dotOfId } from '../cluster/notices.ts';
 import { idle, soon, type Timer } from '../system/timers.ts';
 import type { Write } from '../node/write.ts';
+import type { Refusals } from '../store/refusals.ts';
 import type { Watch } from '../store/watch.ts';
 import { bytesOf, CHUNKS_MAX, chunksToMerge, isWasteful } from './compaction.ts';
-import type { DocumentStore, Library } from './library.ts';
+import type { DocumentRefusal, DocumentStore, Library } from './library.ts';
+import { Draft, isOfDocument, refusalsAt } from './refused-edits.ts';
 
 /** A keeper that only reads prunes its names of replaced chunks at this number. */
 const READ_MAX = 10_000;
@@ -37,6 +47,12 @@ const COMPARE_SHARE = 0.02;
 
 /** The wait before a write is repeated after `Overloaded`. */
 const OVERLOADED_MS = 100;
+
+/** How long the report of a refusal waits for the verdicts on later changes. A document that is opened before them is refused again. */
+const VERDICTS_MS = 3_000;
+
+/** The name of a part is its actor, which has 8 characters, and its number. */
+const dotOf = (name: string): [Actor, number] => [name.slice(0, 8) as Actor, Number(name.slice(8))];
 
 /** Not by its class: in a page the store may come from another bundle, with classes of its own. */
 const codeOf = (error: unknown): unknown => (error as { code?: unknown }).code;
@@ -77,10 +93,19 @@ export class Keeper {
   #writingCount = 0;
   /** Resolves once every write so far is durable or refused. */
   #settled: Promise<unknown> = Promise.resolve();
-  /** The latest refusal, as a new object each time. */
-  #refusal: { readonly error: Error } | undefined;
+  /** The latest write that the store refused, as a new object each time. */
+  #failure: { readonly error: Error } | undefined;
   /** The latest write is durable here, but too few members have confirmed it. */
   #quorumError: Error | undefined;
+
+  readonly #refusals: Refusals;
+  readonly #stopHearing: () => void;
+  /** On a leaf: the dots of all chunks that the library has ever had. */
+  readonly #held = new Clock();
+  /** The refused dots that `#held` was last compared with. */
+  #compared: Clock | undefined;
+  #stopped: { readonly refusal: DocumentRefusal; readonly error: Error; readonly draft: Draft } | undefined;
+  #isDraftDue = false;
 
   /**
    * The library has the stored document once this returns, unless `isPaused`. `failed` is called when a change cannot be written or read, and with
@@ -99,7 +124,9 @@ export class Keeper {
     this.#library = library;
     this.#failed = failed;
     this.#log = new DocumentLog(store.key(key), kind);
+    this.#refusals = refusalsAt(store);
     if (!isPaused) this.resume();
+    this.#stopHearing = this.#refusals.subscribe(() => this.#checkRefusals());
     store.on('closing', this.#onClosing);
     store.on('flushing', this.#onFlushing);
     store.on('caughtUp', this.#onCaughtUp);
@@ -111,6 +138,11 @@ export class Keeper {
 
   get isClosed(): boolean {
     return this.#isClosed;
+  }
+
+  get refusal(): DocumentRefusal | null {
+    this.#checkRefusals();
+    return this.#stopped?.refusal ?? null;
   }
 
   /** Whether the store has nothing of the document. */
@@ -202,9 +234,14 @@ export class Keeper {
   #catchUp(fields: readonly string[] | undefined, withDrafts = false): void {
     if (this.#read.size > READ_MAX) this.#recount();
     let isComplete = true;
-    let chunks = [...this.#log.chunks({ known: this.#read, fields, damaged: () => (isComplete = false) })];
+    // A notice may arrive before the correction that removes the chunk.
+    const refused = this.#refusals.dots;
+    const known = refused.isEmpty
+      ? this.#read
+      : { has: (name: string) => this.#read.has(name) || refused.has(...dotOf(name)) };
+    let chunks = [...this.#log.chunks({ known, fields, damaged: () => (isComplete = false) })];
     // The other parts of a long chunk may be in fields that have not changed.
-    if (!isComplete && fields !== undefined) chunks = [...this.#log.chunks({ known: this.#read })];
+    if (!isComplete && fields !== undefined) chunks = [...this.#log.chunks({ known })];
     // Oldest first: a library is slower with changes that refer to ones it has not seen yet.
     const news = chunks.filter(({ isDraft }) => withDrafts || !isDraft).sort((a, b) => a.timeMs - b.timeMs);
     this.#hasContent ||= news.length > 0;
@@ -229,9 +266,17 @@ export class Keeper {
       this.#failed(error as Error);
     }
     if (isDraft) return;
-    for (const { name } of parts) this.#read.add(name);
+    for (const { name } of parts) this.#noteRead(name);
     this.#count++;
     this.#bytes += bytes.length;
+  }
+
+  #noteRead(name: string): void {
+    this.#read.add(name);
+    if (!this.#refusals.isOfLeaf) return;
+    this.#held.add(...dotOf(name));
+    // A follower tab may learn the names of its chunks late.
+    if (this.#compared?.has(...dotOf(name)) === true) this.#compared = undefined;
   }
 
   /** Returns the chunks in the log that the library has, and forgets the names of all others. */
@@ -272,7 +317,7 @@ export class Keeper {
     this.#comparison = undefined;
     this.#flushIfDue();
     // A refused change is not in the log, so the comparison would show a delete.
-    if (!this.#isDetached || this.#unwritten.length > 0) return;
+    if (!this.#isDetached || this.#unwritten.length > 0 || this.refusal !== null) return;
     const beginMs = performance.now();
     this.#guarded(() => {
       const all = [...this.#log.chunks({ known: this.#unreadable })];
@@ -297,10 +342,57 @@ export class Keeper {
 
   #reportDelete(): void {
     // A refused first write leaves an empty log too.
-    if (this.#isDeleteReported || this.#unwritten.length > 0) return;
+    if (this.#isDeleteReported || this.#unwritten.length > 0 || this.refusal !== null) return;
     if (this.#writingCount > 0) return this.#compareLater();
     this.#isDeleteReported = true;
     this.#library.deleted();
+  }
+
+  // ---------------------------------------------------------------- refusals
+
+  /** Stops if the document holds a chunk that a member has refused. */
+  #checkRefusals(): void {
+    const { dots } = this.#refusals;
+    if (this.#stopped !== undefined || dots === this.#compared) return;
+    this.#compared = dots;
+    if (dots.intersect(this.#held).isEmpty) return;
+    const isHeld = ({ id }: { id: string }): boolean => this.#held.has(...dotOfId(id));
+    const records = this.#refusals.list.filter((each) => isOfDocument(each, this.#key));
+    // The app may have dismissed the item already.
+    const reason = (records.find(isHeld) ?? records.at(-1))?.reason ?? 'A member refused an edit.';
+    const key = this.#key;
+    const text = `An edit of document ${JSON.stringify(key)} was refused: ${reason} Open the document again to continue.`;
+    const error = new HearsayError('WriteRefused', text, { key, reason });
+    const refusal = Object.freeze({ reason });
+    this.#stopped = { refusal, error, draft: new Draft(this.#refusals, key, this.#log.kind, reason) };
+    const report = (): void => {
+      if (this.#isClosed) return;
+      this.#library.refused?.(refusal);
+      this.#failed(error);
+    };
+    Promise.resolve()
+      .then(() => this.#store.synced?.({ timeoutMs: VERDICTS_MS }))
+      .then(report, report);
+  }
+
+  /** Keeps the document among the refused writes. Unless `isUrgent`, it first waits for the previous draft to be durable. */
+  #handBack(draft: Draft, isUrgent: boolean): void {
+    this.#isDraftDue ||= this.#unwritten.splice(0).length > 0;
+    if (!this.#isDraftDue || (this.#writingCount > 0 && !isUrgent)) return;
+    this.#isDraftDue = false;
+    this.#writingCount++;
+    const done = draft.keep(this.#library.whole()).then(
+      () => {
+        this.#writingCount--;
+        this.#handBack(draft, false);
+      },
+      (error: Error) => {
+        this.#writingCount--;
+        this.#isDraftDue = true;
+        this.#refused(error);
+      },
+    );
+    this.#settled = this.#settled.then(() => done);
   }
 
   // ---------------------------------------------------------------- writing
@@ -313,14 +405,17 @@ export class Keeper {
   }
 
   #flushIfDue(): void {
-    if (this.#isFlushDue) this.flush();
+    if (this.#isFlushDue) this.flush(false);
   }
 
-  /** Writes the local changes now, and those that were refused before. Never throws: refusals go to `failed`. */
-  flush(): void {
+  /** Writes the local changes now, and those that were refused before. Never throws: refusals go to `failed`. `isUrgent`: see `#handBack`. */
+  flush(isUrgent = true): void {
     this.#isFlushDue = false;
     if (!this.#isClosed) this.#unwritten.push(...this.#library.takeChanges());
+    this.#checkRefusals();
+    if (this.#stopped !== undefined) return this.#handBack(this.#stopped.draft, isUrgent);
     if (this.#unwritten.length === 0) return;
+    if (this.#refusals.isOfLeaf) this.#log.refusalTime = this.#refusals.time;
     this.#unwritten.unshift(...this.#borrowed.splice(0));
     try {
       if (this.#unwritten.length > UNWRITTEN_MAX) this.#unwritten = [this.#library.merge(this.#unwritten)];
@@ -370,7 +465,7 @@ export class Keeper {
   ): void {
     const noteNames = (): boolean => {
       const names = write.dots.map(({ actor, n }) => actor + n);
-      for (const name of names) this.#read.add(name);
+      for (const name of names) this.#noteRead(name);
       if (markers[0] === 'root') this.#roots = [...this.#roots, ...names.slice(0, 1)];
       return names.length > 0;
     };
@@ -400,7 +495,7 @@ export class Keeper {
   }
 
   #refused(error: Error): void {
-    this.#refusal = { error };
+    this.#failure = { error };
     if (codeOf(error) === 'Overloaded') setTimeout(() => this.flush(), OVERLOADED_MS);
     else this.#failed(error);
   }
@@ -408,7 +503,7 @@ export class Keeper {
   /** Resolves once all local changes so far are durable and readable. Rejects if the store refuses one; a later call tries again. */
   async saved(): Promise<void> {
     for (;;) {
-      const before = this.#refusal;
+      const before = this.#failure;
       this.flush();
       await this.#settled;
       // A delete may have overtaken the write. The comparison then writes the whole document.
@@ -417,11 +512,13 @@ export class Keeper {
       if (this.#watch !== null) this.#guarded(() => this.#checkRoots());
       this.#compareIfDue();
       if (this.#settled !== written) await this.#settled;
-      const refusal = this.#refusal;
-      if (refusal === before || refusal === undefined) break;
-      if (codeOf(refusal.error) !== 'Overloaded') throw refusal.error;
+      const failure = this.#failure;
+      if (failure === before || failure === undefined) break;
+      if (codeOf(failure.error) !== 'Overloaded') throw failure.error;
       await new Promise((resolve) => setTimeout(resolve, OVERLOADED_MS));
     }
+    this.#checkRefusals();
+    if (this.#stopped !== undefined) throw this.#stopped.error;
     if (this.#quorumError !== undefined) throw this.#quorumError;
   }
 
@@ -431,6 +528,7 @@ export class Keeper {
     if (this.#watch === null) this.flush();
     else this.pause();
     this.#isClosed = true;
+    this.#stopHearing();
     this.#store.off('closing', this.#onClosing);
     this.#store.off('flushing', this.#onFlushing);
     this.#store.off('caughtUp', this.#onCaughtUp);

@@ -19,12 +19,19 @@ export interface Library {
   merge(changes: readonly Uint8Array[]): Uint8Array;
   /** The document was deleted. The next local change stores all of it again. */
   deleted(): void;
+  /** A member has refused a change that the document holds. Its changes are no longer written to the log. */
+  refused?(refusal: DocumentRefusal): void;
   /** Compares the document with one that has only these changes. Without it, a document that is deleted and created again raises no `deleted`. */
   compare?(changes: readonly Uint8Array[]): Rest;
   /** About how many bytes of content were deleted since `whole` was last called. */
   readonly garbageBytes?: number;
   /** The editor needs deleted content. Its next write marks the document, and no writer then discards any. */
   readonly needsHistory?: boolean;
+}
+
+/** Why an open document has stopped saving. */
+export interface DocumentRefusal {
+  readonly reason: string;
 }
 
 /** `all`: the changes give the same document. `less`: they give another one. `broken`: some of them refer to changes that are missing. */
@@ -35,6 +42,7 @@ type DocumentStoreEvent = 'closing' | 'flushing' | 'caughtUp';
 /** The result of `open`, in Node or in a page. */
 export interface DocumentStore extends Handles<Write> {
   watch(prefix: string): Watch;
+  synced?(options: { timeoutMs: number }): Promise<void>;
   on(name: DocumentStoreEvent, listener: () => void): unknown;
   off(name: DocumentStoreEvent, listener: () => void): unknown;
 }

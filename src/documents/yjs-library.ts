@@ -16,7 +16,7 @@
  */
 import * as Y from 'yjs';
 import { applyPending } from '../system/yjs-pending.ts';
-import type { Library, Rest } from './library.ts';
+import type { DocumentRefusal, Library, Rest } from './library.ts';
 
 /** After this many updates in one turn, encoding the difference once is faster than encoding each. */
 const UPDATES_MAX = 32;
@@ -27,6 +27,7 @@ export class YjsLibrary implements Library {
   readonly #origin: unknown;
   readonly #changed: () => void;
   readonly deleted: () => void;
+  readonly refused: (refusal: DocumentRefusal) => void;
   #updates: Uint8Array[] = [];
   /** Local transactions that have not reported their update. */
   readonly #unreported = new Set<Y.Transaction>();
@@ -38,11 +39,16 @@ export class YjsLibrary implements Library {
   #stored: Y.Doc | null;
   garbageBytes = 0;
 
-  constructor(doc: Y.Doc, origin: unknown, { changed, deleted }: Record<'changed' | 'deleted', () => void>) {
+  constructor(
+    doc: Y.Doc,
+    origin: unknown,
+    { changed, deleted, refused }: Pick<YjsLibrary, 'deleted' | 'refused'> & { changed: () => void },
+  ) {
     this.#doc = doc;
     this.#origin = origin;
     this.#changed = changed;
     this.deleted = deleted;
+    this.refused = refused;
     this.#stored = isEmpty(doc) ? null : new Y.Doc();
     doc.on('beforeObserverCalls', this.#onDeletions);
     this.#listen('on');

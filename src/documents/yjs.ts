@@ -11,15 +11,17 @@
 import type { Awareness } from 'y-protocols/awareness';
 import * as Y from 'yjs';
 import { Emitter } from '../store/emitter.ts';
+import { applyPending } from '../system/yjs-pending.ts';
 import { Connection, type ConnectionStatus, type ConnectionStore } from './connection.ts';
 import { Keeper } from './keeper.ts';
-import type { DocumentStore } from './library.ts';
+import type { DocumentRefusal, DocumentStore } from './library.ts';
 import type { PresenceStore } from './presence.ts';
+import { withRefusedChanges } from './refused-edits.ts';
 import { Cursors } from './yjs-awareness.ts';
 import { isEmpty, YjsLibrary } from './yjs-library.ts';
 import { seedUpdate } from './yjs-seed.ts';
 
-export type { ConnectionStatus };
+export type { ConnectionStatus, DocumentRefusal };
 
 export interface ProviderOptions {
   /** false: the document stays untouched until `connect()`. Lexical needs this, because it renders only changes that arrive after it binds. Default true. */
@@ -35,8 +37,29 @@ export interface ProviderEvents {
   synced: [isSynced: boolean];
   /** The document was deleted. The next local change restores all of it, so an app may prefer to close it. */
   deleted: [];
+  /** `refusal` was set, and the edits that were on their way have come back. An `error` follows. */
+  refused: [refusal: DocumentRefusal];
   /** A change could not be stored or read, or an observer threw. Without a listener it goes to the console. */
   error: [error: Error];
+}
+
+/**
+ * Returns a new document with the stored content and all edits of this device that were refused and not dismissed, or
+ * null if there are none. It is not connected to the store.
+ */
+export function refusedDocument(store: DocumentStore, key: string): Y.Doc | null {
+  const changes = withRefusedChanges(store, key, 'yjs');
+  if (changes === null) return null;
+  const doc = new Y.Doc();
+  for (const change of changes) {
+    try {
+      Y.applyUpdate(doc, change);
+    } catch {
+      // An open provider reports an unreadable chunk. It must not cost the user the rest.
+    }
+  }
+  applyPending(Y, doc);
+  return doc;
 }
 
 /** The last moments at which a page can write. */
@@ -68,6 +91,7 @@ export class HearsayProvider {
     this.#library = new YjsLibrary(doc, this, {
       changed: () => this.#keeper.changed(),
       deleted: () => this.#emit('deleted'),
+      refused: (refusal) => this.#emit('refused', refusal),
     });
     this.#connection = new Connection(store, (what) => this.#connectionChanged(what));
     try {
@@ -172,7 +196,15 @@ export class HearsayProvider {
     return this.#keeper.keepHistory(isKept);
   }
 
-  /** Resolves once all local changes so far are durable. Rejects if the store refuses one; a later call or change tries again. */
+  /**
+   * Set once a member has refused an edit that this document holds. Later changes are then handed back instead of saved.
+   * Open the document anew to continue.
+   */
+  get refusal(): DocumentRefusal | null {
+    return this.#keeper.refusal;
+  }
+
+  /** Resolves once all local changes so far are durable. Rejects if the store refuses one; a later call or change tries again. Rejects with `WriteRefused` once `refusal` is set. */
   saved(): Promise<void> {
     return this.#keeper.saved();
   }

@@ -352,7 +352,10 @@ export class Node {
     // The writes of a large removal are counted when it ends.
     if (!this.#replica.removals.isIdle) return;
     const { members, told } = this.subject();
-    const lacking = members.flatMap((member) => told?.clockOf(member)?.behind ?? []);
+    // The clock of a member also has the writes that it has refused.
+    const lacking = members.flatMap((member) =>
+      this.#replica.awaitsRefusal(member) ? [] : (told?.clockOf(member)?.behind ?? []),
+    );
     if (lacking.length === 0) return;
     const before = unsent.count;
     try {

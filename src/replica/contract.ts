@@ -53,6 +53,7 @@ import type { Expected } from './meeting.ts';
 import type { RoleMaker } from './role.ts';
 import type { SpaceOptions } from './space-hooks.ts';
 import type { Holders } from '../sync/holders.ts';
+import type { RefusalInbox } from './refusal-inbox.ts';
 import type { Removals } from './removals.ts';
 import type { Rules } from './rules/rules.ts';
 import type { ClockTrouble, WallClock } from './wall-clock.ts';
@@ -228,6 +229,8 @@ export interface ReplicaData {
   readonly removals: Removals;
   /** The write rules. Undefined on a leaf. */
   readonly rules: Rules | undefined;
+  /** A leaf's refused writes. Null on a member. */
+  readonly refusals: RefusalInbox | null;
   /** Null in a web page. */
   readonly wallClock: WallClock | null;
 }
@@ -275,6 +278,8 @@ export interface ReplicaSessions {
   seenHere(): Clock;
   /** Creates a sync point. It is reached when the peers have what was here, and this replica has what they had. */
   markSync(): { isReached(): boolean };
+  /** On a leaf: whether this member has refused a write, and the refusal is not durable here yet. */
+  awaitsRefusal(member: string): boolean;
 }
 
 /** What a leaf holds, and whether its user is present. */

@@ -95,7 +95,8 @@ function handle(parts: Components, peer: Peer, message: Message, number: number,
       return sender.named(readClock(link, message.dots));
     case 'refusal':
       checkIsMember(link);
-      return (link.refusalDots ??= new Clock()).addAll(decodeClock(message.dots));
+      (link.refusalDots ??= new Clock()).addAll(decodeClock(message.dots));
+      return parts.roleHooks.refusals?.heard(link);
     case 'check':
       return parts.contents.checked(peer, message);
     case 'heard':

@@ -31,6 +31,7 @@ import { type Entry, ofKind, type Row } from '../../crdts/record.ts';
 import { replaceChunks } from '../../crdts/types/chunks.ts';
 import type { Core } from '../sync/core.ts';
 import type { Link } from '../sync/link.ts';
+import { CORRECTION_TIME } from './rules/values.ts';
 
 /** Bytes of removed chunks that may wait for a decision. Beyond it, all are decided with what is known. */
 const WAITING_BYTES_MAX = 64 * 2 ** 20;
@@ -93,6 +94,9 @@ export class DocumentRescue {
     if (document === null || this.#parts.isDeletedHere(path)) return;
     const [had, has] = [before, after].map(({ entries }) => new Set(entries.map(nameOf))) as [Set<string>, Set<string>];
     for (const name of has) if (!had.has(name)) this.#added.add(name);
+    // A member has refused what it removes here. Writing that again would get around the rule.
+    if (ofKind(after.entries, 'ghost').some((ghost) => ghost.time === CORRECTION_TIME && !had.has(nameOf(ghost))))
+      return;
     for (const entry of ofKind(before.entries, 'live')) {
       if (has.has(nameOf(entry))) continue;
       if (this.#removed.get(document)?.push({ path, entry }) === undefined)

@@ -1,4 +1,5 @@
-/** The role of a leaf (role.ts). A leaf serves nobody. Its only task here is to reuse a writer id. */
+/** The role of a leaf (role.ts). A leaf serves nobody. It reuses a writer id, and keeps its refused writes. */
+import type { SentRecord } from '../../crdts/record.ts';
 import type { FailureDetector } from '../cluster/detector.ts';
 import type { WriterId } from '../cluster/identity.ts';
 import type { Core } from '../sync/core.ts';
@@ -7,6 +8,7 @@ import { type Intake, Receiver } from '../sync/receiver.ts';
 import { Sender } from '../sync/sender.ts';
 import { OwnWriterId } from './own-writer-id.ts';
 import type { Peer } from './peer.ts';
+import { RefusalInbox } from './refusal-inbox.ts';
 import type { RoleHooks, RoleMaker, RoleMessage, RoleParts } from './role.ts';
 import type { WallClock } from './wall-clock.ts';
 
@@ -15,6 +17,7 @@ export const roleInPage: RoleMaker = (parts) => new LeafRole(parts);
 
 export class LeafRole implements RoleHooks {
   readonly rules = undefined;
+  readonly refusals: RefusalInbox;
   readonly expiryTurns = null;
   readonly wallClock: WallClock | null = null;
   readonly writerIds = null;
@@ -24,6 +27,9 @@ export class LeafRole implements RoleHooks {
   constructor(parts: RoleParts) {
     this.#core = parts.core;
     this.#writerId = new OwnWriterId(parts);
+    this.refusals = new RefusalInbox(parts.core);
+    this.refusals.open();
+    if (parts.isEphemeral) this.refusals.beginAt(1_000 * Math.floor(parts.now().wallMs));
   }
 
   newDetector(_self: string): FailureDetector | null {
@@ -45,6 +51,11 @@ export class LeafRole implements RoleHooks {
 
   caughtUp(link: Link): void {
     this.#writerId.caughtUp(link);
+    this.refusals.heard(link, true);
+  }
+
+  joined(_link: Link, records: readonly SentRecord[]): void {
+    this.refusals.joined(records);
   }
 
   setAway(isAway: boolean): void {
@@ -77,7 +88,6 @@ export class LeafRole implements RoleHooks {
   }
 
   met(): void {}
-  joined(): void {}
   actorBegun(): void {}
   closed(): void {}
   changed(): void {}

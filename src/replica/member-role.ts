@@ -37,6 +37,7 @@ import { WriterIds } from './writer-ids.ts';
 
 export class MemberRole implements RoleHooks {
   readonly rules: Rules;
+  readonly refusals = null;
   readonly expiryTurns: ExpiryTurns;
   readonly wallClock: WallClock;
   readonly writerIds: WriterIds;
@@ -101,6 +102,7 @@ export class MemberRole implements RoleHooks {
 
   met(link: Link): void {
     this.writerIds.met(link);
+    this.rules.met(link);
   }
 
   handle({ link, traces }: Peer, message: RoleMessage, now: Now): void {

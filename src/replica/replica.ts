@@ -35,6 +35,7 @@ import { Events } from './events.ts';
 import type { Expected } from './meeting.ts';
 import { NodeOperations } from './node-operations.ts';
 import { Progress } from './progress.ts';
+import type { RefusalInbox } from './refusal-inbox.ts';
 import type { Removals } from './removals.ts';
 import type { Rules } from './rules/rules.ts';
 import { holdersOf, seenHere, sessionClock } from './seen.ts';
@@ -50,6 +51,7 @@ export class Replica implements ReplicaCore {
   readonly identity: Identity;
   readonly removals: Removals;
   readonly rules: Rules | undefined;
+  readonly refusals: RefusalInbox | null;
   /** Undefined in the default space. */
   readonly space: SpaceHooks | undefined;
   readonly spaceName: string | undefined;
@@ -69,6 +71,7 @@ export class Replica implements ReplicaCore {
     this.identity = parts.identity;
     this.removals = parts.removals;
     this.rules = parts.roleHooks.rules;
+    this.refusals = parts.roleHooks.refusals;
     this.wallClock = parts.roleHooks.wallClock;
     this.writerIds = parts.roleHooks.writerIds;
     this.spaceName = options.space?.name;
@@ -245,6 +248,10 @@ export class Replica implements ReplicaCore {
 
   seenHere(): Clock {
     return seenHere(this.#parts.core, this.#parts.tombstones);
+  }
+
+  awaitsRefusal(member: string): boolean {
+    return this.refusals?.isAwaited(member, this.#parts.batches.durable) === true;
   }
 
   markSync(): SyncMark {

@@ -20,6 +20,7 @@ import type { Contents } from './contents.ts';
 import type { ExpiryTurns } from './expiry-turns.ts';
 import type { Links } from './links.ts';
 import type { Peer } from './peer.ts';
+import type { RefusalInbox } from './refusal-inbox.ts';
 import type { Rules, RulesParts } from './rules/rules.ts';
 import type { WallClock } from './wall-clock.ts';
 import type { WriterIds } from './writer-ids.ts';
@@ -52,6 +53,8 @@ export type RoleMessage = Extract<
 export interface RoleHooks extends Pick<Core, 'assign' | 'inPathOrder' | 'packBases' | 'packGone'> {
   /** Undefined on a leaf. */
   readonly rules: Rules | undefined;
+  /** Null on a member. */
+  readonly refusals: RefusalInbox | null;
   /** Null on a leaf. */
   readonly expiryTurns: ExpiryTurns | null;
   /** Null in a web page. */

@@ -9,6 +9,7 @@ import type { Coordination } from '../coordination/coordination.ts';
 import type { Gateway } from '../coordination/gateway.ts';
 import type { SignIn } from '../node/sign-in.ts';
 import type { Write } from '../node/write.ts';
+import type { StoredRefusal } from '../replica/stored-refusals.ts';
 import type { FileAccess } from './file-access.ts';
 
 export interface Observer {
@@ -48,6 +49,8 @@ export interface ObserverSlot {
   agreement?: () => Promise<Gateway>;
   /** Durably deletes a stored key that is not a record. For `hearsay/accounts`. */
   forget?: (key: Key) => Promise<void>;
+  /** Durably deletes and adds stored refusals. For refusals.ts. */
+  changeRefusals?: (removed: readonly string[], added: readonly StoredRefusal[]) => Promise<void>;
   /** In a page: the latest connection options from any tab, as JSON. */
   given?: () => string;
   observed?: Observed | undefined;

@@ -288,6 +288,10 @@ export class Store extends Handles<Write> {
       node.change((core) => core.deleteLocal(key));
       await node.flush();
     };
+    host.slot.changeRefusals = async (removed, added) => {
+      node.change((core) => core.refusals?.change(removed, added));
+      await node.flush();
+    };
     platform.hosted?.(host, node);
     this.#platform = platform;
     this.#config = config;

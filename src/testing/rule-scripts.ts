@@ -1,8 +1,8 @@
 /** Fixed runs with write rules, for orders of events that the random runs of rules.ts reach seldom or never. */
-import { endOfPrefix, type Path } from '../../crdts/path.ts';
+import type { Path } from '../../crdts/path.ts';
 import { addToCounter, resetCounter } from '../../crdts/types/counter.ts';
 import { removeRecord } from '../../crdts/types/register.ts';
-import { NOTICES } from '../cluster/notices.ts';
+import { refusalsIn } from '../replica/stored-refusals.ts';
 import { failure } from './failure.ts';
 import { BAD, counter, engineOf, register, RULE, RuledCluster, set, TOO_MUCH } from './rules.ts';
 import type { SimulatedNode } from './simulated-node.ts';
@@ -317,7 +317,7 @@ const SCRIPTS: Readonly<Record<string, (stage: Stage) => void>> = {
     stage.wait(1_000 * 60);
     stage.connect(writer, b);
     stage.wait();
-    if (!engineOf(writer).hasRows(NOTICES, endOfPrefix(NOTICES))) failure('NotTold', 'The writer has no notice.');
+    if ([...refusalsIn(engineOf(writer).store)].length === 0) failure('NotTold', 'The writer has no notice.');
     stage.expect('NotReverted', writer, KEY, '');
   },
 };

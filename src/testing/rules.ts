@@ -12,10 +12,12 @@ import { addToCounter, counterValue, resetCounter } from '../../crdts/types/coun
 import { registerConflicts, removeRecord, setRegister } from '../../crdts/types/register.ts';
 import { isOn, turnOff, turnOn } from '../../crdts/types/toggle.ts';
 import type { Value } from '../../crdts/value.ts';
-import { NOTICES, noticesOf } from '../cluster/notices.ts';
+import { noticesOf } from '../cluster/notices.ts';
+import { refusedAt } from '../replica/notice-reading.ts';
 import { roleInNodeWith } from '../replica/roles.ts';
 import { Replica } from '../replica/replica.ts';
 import type { Rule } from '../replica/rules/rule.ts';
+import { refusalsIn, refusedDotsOf, stateIn } from '../replica/stored-refusals.ts';
 import { Cluster } from './cluster.ts';
 import { failure } from './failure.ts';
 import { Random } from './random.ts';
@@ -343,15 +345,16 @@ export function simulateRules(
       const found = (hasLostEvents ? [...new Set(values)] : values).join().slice(0, 40);
       if (found !== expected) failure(law, `${JSON.stringify(path)} is "${found}" instead of "${expected}".`);
     }
-  const noticesAt = (node: SimulatedNode, prefix: Path): number =>
-    [...engineOf(node).rows(prefix, `${prefix}\xff`)].length;
-  if (noticesAt(watcher, NOTICES) > 0) failure('RefusedSeen', `${watcher.name} has the notices of another leaf.`);
-  const stored = noticesAt(members[0] as SimulatedNode, noticesOf(writer.id));
-  const told = noticesAt(writer, NOTICES);
+  const toldCount = (node: SimulatedNode): number => [...refusalsIn(engineOf(node).store)].length;
+  if (toldCount(watcher) > 0) failure('RefusedSeen', `${watcher.name} has the notices of another leaf.`);
+  const { store } = engineOf(writer);
+  const told = refusedDotsOf(stateIn(store));
+  const first = engineOf(members[0] as SimulatedNode);
+  const prefix = noticesOf(writer.id);
+  const isUntold = ([path]: readonly [Path, unknown]): boolean => !told.contains(refusedAt(first, path)?.dots ?? told);
   if (
-    told < stored ||
-    (told > stored && !hasLostEvents) ||
-    (isUniform && told === 0 && !cases.some(({ other }) => other))
+    [...first.rows(prefix, `${prefix}\xff`)].some(isUntold) ||
+    (isUniform && toldCount(writer) === 0 && !cases.some(({ other }) => other))
   )
     failure('NotTold', `${writer.name} lacks a notice.`);
   return cluster.collectCounts();

@@ -1,38 +1,114 @@
-/** The limit on notices of refused writes, which users share. */
+/** The limits on refused writes: on members, where users share them, and on the device. */
 import { expect, test } from 'vitest';
 import { actorFrom } from '../../crdts/dot.ts';
 import { type Edit, Engine } from '../../crdts/engine.ts';
 import { MemoryStore } from '../../crdts/memory.ts';
-import { endOfPrefix, keyPrefix, typed } from '../../crdts/path.ts';
-import { ofKind } from '../../crdts/record.ts';
+import { endOfPrefix, keyPrefix, type Path, typed } from '../../crdts/path.ts';
 import { encodeValue } from '../../crdts/types/register.ts';
-import { noticesOf } from '../../src/cluster/notices.ts';
+import { noticesOf, type RefusedBatch } from '../../src/cluster/notices.ts';
+import { refusedAt } from '../../src/replica/notice-reading.ts';
+import { RefusalInbox } from '../../src/replica/refusal-inbox.ts';
+import { NOTE_MS } from '../../src/replica/rules/notes.ts';
 import { Notices } from '../../src/replica/rules/notices.ts';
+import { refusalsIn, stateIn } from '../../src/replica/stored-refusals.ts';
 
 const nodeOf = (leaf: number): string => `${leaf}`.padStart(32, '0');
 
+/** A member that has room for `count` small notices. */
+class Member {
+  readonly engine = new Engine(new MemoryStore());
+  readonly #count: number;
+  wallMs = 0;
+  notices: Notices;
+
+  constructor(count: number) {
+    this.#count = count;
+    this.engine.begin(actorFrom(new Uint8Array(8).fill(1)));
+    this.notices = this.restart();
+  }
+
+  restart(): Notices {
+    const { engine } = this;
+    const write = (edit: Edit): void => {
+      engine.apply(edit, 1_000 * ++this.wallMs);
+      this.notices.changed(edit.path, engine.read(edit.path));
+    };
+    const parts = { engine, write, wallMs: () => this.wallMs, linksTo: () => [], announce: () => {} };
+    return (this.notices = new Notices(parts, this.#count * 4_096));
+  }
+
+  refuse(leaf: number, user: string, keepsRefusals = true): void {
+    const n = ++this.wallMs;
+    const path = typed(keyPrefix(`key ${n}`), 'register');
+    const actor = actorFrom(new Uint8Array(8).fill(2));
+    const added = [{ actor, n, time: n, kind: 'live', body: encodeValue(n), expires: 0 }] as const;
+    const token = { id: `${leaf}`, user, mode: 'write', prefixes: [''], expiresMs: null } as const;
+    const refusal = { path, key: 'a', reason: 'No.' };
+    this.notices.add(
+      { node: nodeOf(leaf), keepsRefusals },
+      [{ path, before: [], after: added, added }],
+      refusal,
+      token,
+    );
+  }
+
+  batchesFor(leaf: number): RefusedBatch[] {
+    const prefix: Path = noticesOf(nodeOf(leaf));
+    return [...this.engine.rows(prefix, endOfPrefix(prefix))].flatMap(([path]) => refusedAt(this.engine, path) ?? []);
+  }
+}
+
 test.each([
-  ['while the member runs', false],
-  ['across restarts', true],
-])('a user with many leaves displaces only her own notices, %s', (_, isRestarting) => {
-  const engine = new Engine(new MemoryStore());
-  const actor = actorFrom(new Uint8Array(8).fill(1));
-  engine.begin(actor);
-  let time = 0;
-  const write = (edit: Edit): void => void engine.apply(edit, ++time);
-  const start = (): Notices => new Notices(engine, write, () => time, 4);
-  const running = start();
-  const path = typed(keyPrefix('a'), 'register');
+  [false, false],
+  [false, true],
+  [true, false],
+  [true, true],
+])('a user with many leaves displaces only her own notices; restarting: %s, summaries: %s', (isRestarting, isNew) => {
+  const member = new Member(4);
   const users = ['bob', 'ann', 'ann', 'ann', 'ann', 'ann', 'ann', 'eve'];
   for (const [leaf, user] of users.entries()) {
-    const added = [{ actor, n: 1, time: 1, kind: 'live', body: encodeValue(1), expires: 0 }] as const;
-    const token = { id: `${leaf}`, user, mode: 'write', prefixes: [''], expiresMs: null } as const;
-    const changes = [{ path, before: [], after: added, added }];
-    (isRestarting ? start() : running).add(nodeOf(leaf), changes, { path, key: 'a', reason: 'No.' }, token);
+    if (isRestarting) member.restart();
+    member.refuse(leaf, user, isNew);
   }
-  const hasNotice = (leaf: number): boolean => {
-    const prefix = noticesOf(nodeOf(leaf));
-    return [...engine.rows(prefix, endOfPrefix(prefix))].some(([, row]) => ofKind(row.entries, 'live').length > 0);
-  };
-  expect([...users.keys()].filter(hasNotice)).toEqual([0, 5, 6, 7]);
+  const dropped = isNew ? [true] : [];
+  expect([...users.keys()].map((leaf) => member.batchesFor(leaf).map(({ records }) => records[0]?.isDropped))).toEqual([
+    [false],
+    ...Array.from({ length: 4 }, () => dropped),
+    ...Array.from({ length: 3 }, () => [false]),
+  ]);
+});
+
+test('the old notices of an absent leaf become one summary, which stays and counts them all', () => {
+  const member = new Member(100);
+  for (let turn = 1; turn <= 2; turn++) {
+    for (let n = 0; n < 3; n++) member.refuse(0, 'ann');
+    member.wallMs += 2 * NOTE_MS;
+    member.notices.sweep();
+    const batches = member.batchesFor(0);
+    expect(batches).toMatchObject([
+      { batchCount: 3 * turn, missingCount: 3 * turn - 1, records: [{ isDropped: true }] },
+    ]);
+    expect(batches[0]?.dots.dotCount).toBe(3 * turn);
+  }
+});
+
+test('a leaf of an earlier release has at most 100 notices', () => {
+  const member = new Member(1_000);
+  for (let n = 0; n < 150; n++) member.refuse(0, 'ann', false);
+  expect(member.batchesFor(0)).toHaveLength(100);
+});
+
+test('a full device keeps the latest refusals, and counts the others', () => {
+  const member = new Member(1_000);
+  const { engine } = member;
+  const inbox = new RefusalInbox({ engine, batch: () => 0 }, 2_000);
+  for (let n = 0; n < 40; n++) {
+    member.refuse(0, 'ann');
+    inbox.open();
+  }
+  const [summary, ...kept] = refusalsIn(engine.store);
+  expect(stateIn(engine.store).bytes).toBeLessThanOrEqual(2_000);
+  expect(kept.length).toBeGreaterThan(5);
+  expect(kept.filter(({ isDropped }) => isDropped)).toEqual([]);
+  expect(summary).toMatchObject({ isDropped: true, missingCount: 39 - kept.length, batchCount: 40 - kept.length });
 });

@@ -151,28 +151,6 @@ test.each<[string, () => unknown]>([
   expect(logged).toEqual([expect.stringContaining(text)]);
 });
 
-test('notices survive a restart until they are dismissed, and only the latest 100 are kept', async () => {
-  const member = await openMember({ validate: () => 'No.' });
-  const [dir, token] = [temporaryDir(), tokenOf('u')];
-  const offline = await openStore({ dir, role: 'leaf', token });
-  for (let n = 0; n < 149; n++) void offline.register(`t/${n}`).set(n);
-  void offline.register('t/large').set('x'.repeat(10_000));
-  await offline.close();
-  const leaf = await openLeaf(member, token, { dir });
-  await until(() => refusedWrites(leaf).get().at(-1)?.key === 't/large');
-  await leaf.synced();
-  const list = refusedWrites(leaf).get();
-  expect(list).toHaveLength(100);
-  expect(list[0]).toMatchObject({ key: 't/50', type: 'register', value: 50, reason: 'No.', batchSize: 1 });
-  expect(list[99]).toMatchObject({ value: undefined, isTooLarge: true });
-  await refusedWrites(leaf).dismiss(list[0]?.id as string);
-  await leaf.close();
-  const again = await openLeaf(member, token, { dir });
-  expect(refusedWrites(again).get()).toEqual(list.slice(1));
-  expect([...again.keys()]).toEqual([]);
-  expect(refusedWrites(member).get()).toEqual([]);
-});
-
 test("a collection's schema is a rule", async () => {
   const todos = defineCollection('todos', { title: '', votes: counter(), tags: set<string>() }, { isOrdered: true });
   const member = await openMember({ validate: schemaRule(todos) });

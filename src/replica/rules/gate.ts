@@ -50,6 +50,7 @@ export interface Judge {
   readonly hasNotes: boolean;
   applyTo(token: Grant | null): boolean;
   judge(changes: readonly Change[], token: Grant | null): Refusal | null;
+  mayRefuse(link: Link): boolean;
   revert(changes: readonly Change[], refusal: Refusal, link: Link): void;
   follow(meeting: Meeting): void;
   noted(notes: readonly Path[]): void;
@@ -302,7 +303,8 @@ export class LinkGate implements Gate {
     const refusal = changed.length === 0 ? null : this.#judge.judge(changed, this.#token);
     const isEarly = refusal !== null && changed.some(endsChain) && !this.#hasTurn();
     const mayWait = refusal !== null || changed.some((each) => this.#mayBeCorrection(each));
-    if ((mayWait && this.#mustWait(changed)) || isEarly) {
+    const isCrowded = refusal !== null && !this.#judge.mayRefuse(this.#link);
+    if ((mayWait && this.#mustWait(changed)) || isEarly || isCrowded) {
       this.#core.count('rules: postponed');
       return false;
     }

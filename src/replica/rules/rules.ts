@@ -15,10 +15,12 @@ import { type Entry, ofKind, type Row } from '../../../crdts/record.ts';
 import type { Grant } from '../../cluster/grants.ts';
 import { NOTICES } from '../../cluster/notices.ts';
 import type { Core, Now } from '../../sync/core.ts';
-import type { Link } from '../../sync/link.ts';
+import type { Link, PeerInfo } from '../../sync/link.ts';
 import type { Gate, Intake } from '../../sync/receiver.ts';
+import { encodeClock } from '../../sync/wire-clock.ts';
 import type { Links } from '../links.ts';
 import { CounterCorrections } from './counters.ts';
+import { DocumentBarriers } from './document-barriers.ts';
 import { LinkGate } from './gate.ts';
 import { isNote, Notes, type Write } from './notes.ts';
 import { Notices } from './notices.ts';
@@ -47,7 +49,7 @@ const FAILED = 'A write rule failed. The log of the member has the error.';
 export interface RulesParts {
   readonly core: Core;
   readonly now: () => Now;
-  readonly links: Pick<Links, 'parking'>;
+  readonly links: Pick<Links, 'parking' | 'to'>;
   readonly writing: { readonly apply: Write; readonly addAll: AddAll; ensureActor(): void };
   /** See `RemovalNotes.shown`. */
   readonly shown: (path: Path, row: Row) => readonly Entry[];
@@ -62,6 +64,7 @@ export class Rules {
   readonly #values: ValueCorrections;
   readonly #counters: CounterCorrections;
   readonly #notices: Notices;
+  readonly #barriers: DocumentBarriers;
   readonly #usage: Usage;
   /** The gates that hold records. */
   readonly #holding = new Set<LinkGate>();
@@ -87,7 +90,15 @@ export class Rules {
     this.#notes = new Notes(core.engine, write, wallMs);
     this.#values = new ValueCorrections(core.engine, this.#notes, write, (...values) => writing.addAll(...values));
     this.#counters = new CounterCorrections(core.engine, this.#notes, write);
-    this.#notices = new Notices(core.engine, write, wallMs);
+    this.#notices = new Notices({
+      engine: core.engine,
+      write,
+      wallMs,
+      linksTo: (node) => parts.links.to(node),
+      announce: (link, dots) =>
+        link.say({ type: 'refusal', shard: core.engine.shard, dots: encodeClock(dots) }, core.batch()),
+    });
+    this.#barriers = new DocumentBarriers(core, write, wallMs);
     this.#usage = new Usage(core.engine);
   }
 
@@ -104,7 +115,13 @@ export class Rules {
     else if (path.startsWith(NOTICES)) this.#notices.changed(path, after);
   }
 
+  /** Call after the peer's hello. */
+  met(link: Link): void {
+    this.#notices.met(link);
+  }
+
   sweep(now: Now): void {
+    this.#notices.sweep();
     for (const gate of this.#holding) gate.sweep(now);
     if (this.#hasNotes === true) this.#notes.sweep();
   }
@@ -128,9 +145,11 @@ export class Rules {
 
   /** Returns null if the whole batch is allowed. */
   judge(changes: readonly Change[], token: Grant | null): Refusal | null {
-    const refusal = this.#rules.length === 0 ? null : this.#askRules(changes, token);
-    if (refusal !== null || token?.quotaBytes === undefined) return refusal;
-    return this.#checkQuota(changes, token, token.quotaBytes);
+    return (
+      (this.#rules.length === 0 ? null : this.#askRules(changes, token)) ??
+      (token?.quotaBytes === undefined ? null : this.#checkQuota(changes, token, token.quotaBytes)) ??
+      this.#barriers.check(changes)
+    );
   }
 
   /** ⚑ refusal-closed: only `true` allows a write. */
@@ -210,6 +229,11 @@ export class Rules {
 
   // ---------------------------------------------------------------- correcting
 
+  /** False while too many notices are on their way to the link's leaf. */
+  mayRefuse(link: Link): boolean {
+    return this.#notices.hasRoom(link);
+  }
+
   /**
    * ⚑ refusal-unseen: the refused dots enter the clock as already replaced, in the same step as the events that replace
    * them. Their payloads are never stored, except the totals of a counter.
@@ -231,7 +255,9 @@ export class Rules {
     }
     engine.complete(clockOf(changes.flatMap(({ added }) => added)));
     const token = link.rights?.grant ?? null;
-    this.#notices.add(link.info?.node ?? '', changes, refusal, token);
+    const leaf = link.info as PeerInfo;
+    this.#barriers.refused(leaf.node, changes);
+    this.#notices.add(leaf, changes, refusal, token);
     const { key, reason } = refusal;
     this.#core.log('debug', 'a write was refused', { node: link.info?.node, token: token?.id, key, reason });
   }

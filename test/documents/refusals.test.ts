@@ -1,0 +1,254 @@
+/** A document after a member has refused one of its edits, with Yjs and Automerge. */
+import 'fake-indexeddb/auto';
+import * as Automerge from '@automerge/automerge';
+import { describe, expect, test } from 'vitest';
+import { WebSocket } from 'ws';
+import * as Y from 'yjs';
+import { refusedActions } from '../../src/accounts/index.ts';
+import { issueToken } from '../../src/auth/issuer.ts';
+import { open as openPage } from '../../src/browser/open.ts';
+import * as automerge from '../../src/documents/automerge.ts';
+import * as yjs from '../../src/documents/yjs.ts';
+import { generateKey, type OpenOptions, type Store } from '../../src/index.ts';
+import { fakeLocalStorage } from '../support/local-storage.ts';
+import { startDeadEnd } from '../support/refusal-relay.ts';
+import { openCluster } from '../support/spaces.ts';
+import { afterEachTidy, codeOf, later, openStore, temporaryDir, until } from '../support/stores.ts';
+
+Object.assign(globalThis, { localStorage: fakeLocalStorage(), WebSocket });
+afterEachTidy();
+
+interface Editor {
+  readonly text: string;
+  /** Its events, in order. */
+  readonly told: unknown[];
+  /** Whether it has changes that wait for missing ones. */
+  readonly isStuck: boolean;
+  /** Resolves with 'ok' or the code with which `saved` rejects. */
+  splice(at: number, deleteCount: number, text: string): Promise<unknown>;
+  /** Applies the refused edits again. */
+  retry(): Promise<void>;
+  close(): void;
+}
+
+type Note = { text: string };
+
+const outcomeOf = (work: Promise<void>): Promise<unknown> => work.then(() => 'ok', codeOf);
+
+const LIBRARIES = {
+  yjs: {
+    refusedText: (store: Store) => yjs.refusedDocument(store, 'note')?.getText().toJSON(),
+    open(store: Store, doc = new Y.Doc()): Editor {
+      const told: unknown[] = [];
+      const provider = new yjs.HearsayProvider(store, 'note', doc);
+      provider.on('refused', ({ reason }) => told.push(reason)).on('error', (error) => told.push(codeOf(error)));
+      provider.on('deleted', () => told.push('deleted'));
+      return {
+        told,
+        get text() {
+          return doc.getText().toJSON();
+        },
+        get isStuck() {
+          return doc.store.pendingStructs !== null || doc.store.pendingDs !== null;
+        },
+        splice(at, deleteCount, text) {
+          doc.getText().delete(at, deleteCount);
+          doc.getText().insert(at, text);
+          return outcomeOf(provider.saved());
+        },
+        retry() {
+          Y.applyUpdate(doc, Y.encodeStateAsUpdate(yjs.refusedDocument(store, 'note') as Y.Doc));
+          return provider.saved();
+        },
+        close: () => provider.destroy(),
+      };
+    },
+  },
+  automerge: {
+    refusedText: (store: Store) => automerge.refusedDocument<Note>(store, 'note')?.text,
+    open(store: Store): Editor {
+      const told: unknown[] = [];
+      const note = automerge.document<Note>(store, 'note');
+      note.on('refused', ({ reason }) => told.push(reason)).on('error', (error) => told.push(codeOf(error)));
+      note.on('deleted', () => told.push('deleted'));
+      return {
+        told,
+        get text() {
+          return note.value.text ?? '';
+        },
+        get isStuck() {
+          return Automerge.getMissingDeps(note.value, []).length > 0;
+        },
+        splice(at, deleteCount, text) {
+          note.seed({ text: '' });
+          note.change((draft) => Automerge.splice(draft, ['text'], at, deleteCount, text));
+          return outcomeOf(note.saved());
+        },
+        retry() {
+          note.update((doc) => Automerge.merge(doc, automerge.refusedDocument(store, 'note') as Automerge.Doc<Note>));
+          return note.saved();
+        },
+        close: () => note.close(),
+      };
+    },
+  },
+};
+
+const type = (editor: Editor, text: string): Promise<unknown> => editor.splice(editor.text.length, 0, text);
+
+/** A rule that refuses the next edit of a document after `arm`, and no other. */
+function onceRule(): { validate: OpenOptions['validate']; arm: () => void } {
+  let isArmed = false;
+  const validate = (): true | string => {
+    const answer = !isArmed || 'Locked.';
+    isArmed = false;
+    return answer;
+  };
+  return { validate, arm: () => (isArmed = true) };
+}
+
+describe.each(Object.entries(LIBRARIES))('%s', (name, library) => {
+  const open = (store: Store): Editor => library.open(store);
+  const { refusedText } = library;
+  const read = (store: Store): [string, boolean] => {
+    const editor = open(store);
+    editor.close();
+    return [editor.text, editor.isStuck];
+  };
+
+  async function cluster(space?: string, quotaBytes?: number) {
+    const [key, { validate, arm }] = [generateKey(), onceRule()];
+    const [member] = (await openCluster(1, { key, validate, addresses: [await startDeadEnd()] })) as [Store];
+    const spaces = [{ prefix: 'team:', mode: 'write' }] as const;
+    const token = issueToken(key, { user: 'ann', write: [''], spaces, quotaBytes });
+    const device = async (where: OpenOptions = { storage: 'memory' }): Promise<Store> => {
+      const leaf = await openStore({ role: 'leaf', join: [member.address as string], token, space, ...where });
+      await leaf.synced();
+      return leaf;
+    };
+    return { arm, device, token };
+  }
+
+  test.each([undefined, 'team:7'])(
+    'an editor is told, later typing is handed back, and a new editor saves, in space %s',
+    async (space) => {
+      const { arm, device } = await cluster(space);
+      const ann = await device();
+      const editor = open(ann);
+      await type(editor, 'one ');
+      await ann.synced();
+      arm();
+      await type(editor, 'two ');
+      await ann.synced();
+      expect([await type(editor, 'three '), await type(editor, 'four ')]).toEqual(['WriteRefused', 'WriteRefused']);
+      await until(() => editor.told.length === 2);
+      expect(editor.told).toEqual(['Locked.', 'WriteRefused']);
+      editor.close();
+      expect(refusedText(ann)).toBe('one two three four ');
+      expect(refusedActions(ann).get()).toMatchObject([
+        { reason: 'Locked.', documents: [{ key: 'note', kind: 'edit' }], missingCount: 0 },
+      ]);
+
+      const reopened = open(ann);
+      expect([reopened.text, await reopened.splice(0, 0, 'zero ')]).toEqual(['one ', 'ok']);
+      await ann.synced();
+      expect(read(await device())).toEqual(['zero one ', false]);
+      await reopened.retry();
+      await refusedActions(ann).dismiss(refusedActions(ann).get()[0]?.id as string);
+      await ann.synced();
+      expect(read(await device())).toEqual(['zero one two three four ', false]);
+      expect([refusedText(ann), reopened.told]).toEqual([undefined, []]);
+    },
+  );
+
+  test('offline edits on top of a refused one, and their compactions, reach no reader and come back after a restart', async () => {
+    const { arm, device, token } = await cluster();
+    const dir = temporaryDir();
+    const online = await device({ dir });
+    await type(open(online), 'accepted ');
+    await online.synced();
+    await online.close();
+    // Two runs, each with an editor of its own. The second has a compaction.
+    for (const words of [['first '], Array<string>(40).fill('x')]) {
+      const offline = await openStore({ dir, role: 'leaf', token });
+      const editor = open(offline);
+      if (words.length === 1) await editor.splice(0, 3, '');
+      for (const word of words) await type(editor, word);
+      await offline.close();
+    }
+    const reader = open(await device());
+    arm();
+    await (await device({ dir })).close();
+    const ann = await device({ dir });
+    expect(refusedText(ann)).toBe(`epted first ${'x'.repeat(40)}`);
+    expect(refusedActions(ann).get()).toMatchObject([{ reason: 'Locked.' }]);
+    expect(read(ann)).toEqual(['accepted ', false]);
+    await type(open(ann), 'later');
+    await until(() => reader.text.includes('later'));
+    expect([reader.text, reader.isStuck, reader.told]).toEqual(['accepted later', false, []]);
+    expect(read(await device())).toEqual(['accepted later', false]);
+  });
+
+  test('a refused first edit is not restored as if the document had been deleted', async () => {
+    const { arm, device } = await cluster();
+    const ann = await device();
+    const editor = open(ann);
+    arm();
+    await Promise.all([type(editor, 'one '), type(editor, 'two')]);
+    await until(() => editor.told.length >= 2);
+    await ann.synced();
+    expect([editor.told, refusedText(ann)]).toEqual([['Locked.', 'WriteRefused'], 'one two']);
+    expect([ann.has('note'), (await device()).has('note')]).toEqual([false, false]);
+  });
+
+  test('a small edit that fits a quota does not follow a large one that did not', async () => {
+    const { device } = await cluster(undefined, 2_000);
+    const ann = await device();
+    const editor = open(ann);
+    await type(editor, 'one ');
+    await ann.synced();
+    const large = Array.from({ length: 2_000 }, (_, n) => ((n * 7_919) % 10_007).toString(36)).join('');
+    await Promise.all([type(editor, large), type(editor, '!')]);
+    await until(() => editor.told.length === 2);
+    expect([editor.told[0], refusedText(ann)]).toEqual([expect.stringContaining('quota'), `one ${large}!`]);
+    expect(read(await device())).toEqual(['one ', false]);
+  });
+
+  test.each([0, 1])('an editor in tab %i stops, and the other tab has its text and can go on', async (index) => {
+    const { validate, arm } = onceRule();
+    const member = await openStore({ storage: 'memory', listen: { port: 0 }, validate });
+    const options = { name: `refused ${name} ${index}`, join: [member.address as string] };
+    const tabs = [await openPage(options), await openPage(options)];
+    for (const tab of tabs) later(() => tab.close());
+    const [tab, other] = (index === 0 ? tabs : tabs.toReversed()) as [Store, Store];
+    const editor = open(tab);
+    await type(editor, 'one ');
+    await tab.synced();
+    arm();
+    await type(editor, 'two ');
+    await tab.synced();
+    expect(await type(editor, 'three')).toBe('WriteRefused');
+    await until(() => refusedText(other) === 'one two three');
+    await other.synced();
+    expect(await type(open(other), 'four')).toBe('ok');
+    await other.synced();
+    expect(read(member)).toEqual(['one four', false]);
+  });
+});
+
+test('a new provider for the same Y.Doc submits the refused text again, in a form that readers can apply', async () => {
+  const { validate, arm } = onceRule();
+  const member = await openStore({ storage: 'memory', listen: { port: 0 }, validate });
+  const ann = await openStore({ storage: 'memory', role: 'leaf', join: [member.address as string] });
+  const doc = new Y.Doc();
+  const editor = LIBRARIES.yjs.open(ann, doc);
+  await type(editor, 'one ');
+  await ann.synced();
+  arm();
+  await type(editor, 'two ');
+  await until(() => editor.told.length > 0);
+  editor.close();
+  expect(await type(LIBRARIES.yjs.open(ann, doc), 'three')).toBe('ok');
+  await ann.synced();
+  expect(LIBRARIES.yjs.open(member).text).toBe('one two three');
+});
