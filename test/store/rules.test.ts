@@ -153,7 +153,7 @@ test.each<[string, () => unknown]>([
 
 test("a collection's schema is a rule", async () => {
   const todos = defineCollection('todos', { title: '', votes: counter(), tags: set<string>() }, { isOrdered: true });
-  const member = await openMember({ validate: schemaRule(todos) });
+  const member = await openMember({ validate: schemaRule(todos, { isStrict: true }) });
   const leaf = await openLeaf(member, tokenOf('u'));
   const rows = collection(leaf, todos.under('t/'));
   for (const id of ['a', 'b']) void rows.insert({ id, title: 'tea', votes: 1, tags: ['x'] });
