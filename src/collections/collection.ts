@@ -8,20 +8,24 @@ import { turnOn } from '../../crdts/types/toggle.ts';
 import { type Hub, hubOf } from '../live/hub.ts';
 import { type Live, LiveValue } from '../live/live.ts';
 import { hostOf } from '../live/source.ts';
+import { share } from '../live/sharing.ts';
 import { WeakCache } from '../live/weak-cache.ts';
 import type { Write } from '../node/write.ts';
 import type { AppStore } from '../store/app-store.ts';
 import type { WritingHost } from '../store/store-host.ts';
 import { liveProblems, onChange, type RowChange } from './changes.ts';
 import type { Definition } from './definition.ts';
-import { editsOf, invalidRow } from './edits.ts';
-import type { Fields, Input, Patch, Row } from './fields.ts';
+import { insertEdits, invalidRow, registerOf, type Target, updateEdits } from './edits.ts';
+import type { Editable, Fields, Input, Patch, Row } from './fields.ts';
 import { newId } from './ids.ts';
+import { inputOf, shows } from './inputs.ts';
 import { ManualOrder } from './order.ts';
 import { LiveQuery, type Query, type QueryOptions, Sorted } from './query.ts';
 import { keyOfQuery } from './query-key.ts';
+import { Readings } from './readings.ts';
 import { EDITED_SUFFIX, ID_SUFFIX, type Problem } from './rows.ts';
 import { isId, Table } from './table.ts';
+import { warnOfUndefined } from './undefined-filter.ts';
 
 export interface Placement {
   /** The id of the row to follow, or null for the start. Default: the end. */
@@ -103,11 +107,39 @@ export class Collection<F extends Fields> {
    * Returns a live query. Equal options give the same object, where functions are compared by identity. The first
    * query decodes all rows and keeps them in memory. Throws `InvalidOption`.
    */
-  readonly query = (options: QueryOptions<F> = {}): Query<Row<F>> =>
-    this.#values.get(
+  readonly query = (options: QueryOptions<F> = {}): Query<Row<F>> => {
+    warnOfUndefined(this.definition, options.where);
+    return this.#values.get(
       `query ${keyOfQuery(options)}`,
       () => new LiveQuery(new Sorted(this.#table, options as QueryOptions<Fields>)),
     ) as unknown as Query<Row<F>>;
+  };
+
+  /**
+   * Returns the live value of one field for an input control: the shown value if that is also a valid input with the
+   * same meaning, and otherwise the stored input. It is undefined if there is no such row. Throws `InvalidOption`.
+   */
+  readonly editable = <Name extends keyof F & string>(id: string, name: Name): Live<Editable<F, Name> | undefined> => {
+    const column = this.definition.columns.get(name);
+    if (column === undefined)
+      throw new HearsayError('InvalidOption', `${name} is not a field of ${this.definition.name}.`);
+    const read = (): unknown => {
+      const row = this.get(id);
+      if (column.type !== 'register') return row?.[name];
+      if (!this.#table.exists(id)) return undefined;
+      const { stored, shown } = registerOf(this.targetOf(id), column);
+      if (shown === undefined) return stored;
+      return shows(column, shown.output, shown.output) ? shown.output : inputOf(column, shown);
+    };
+    return this.#values.get(`field ${keyOfQuery([id, name])}`, () => {
+      const cursor = this.#table.cursor(String(id));
+      let value: unknown;
+      return new LiveValue(() => {
+        cursor.pull(() => (value = share(value, read())));
+        return value as Editable<F, Name> | undefined;
+      }, cursor.follow);
+    });
+  };
 
   /**
    * The stored rows that do not fit the schema, by id. They stay in the store. Other reads show such a row with
@@ -133,7 +165,7 @@ export class Collection<F extends Fields> {
     const id = given ?? newId();
     if (!isId(id)) throw invalidRow(definition, [{ field: 'id', message: 'expected text without a slash' }]);
     const map = this.#table.pathOf(id);
-    const edits = [setRegister(map + ID_SUFFIX, id, 0), ...editsOf(definition, map, values, null)];
+    const edits = [setRegister(map + ID_SUFFIX, id, 0), ...insertEdits(definition, map, values)];
     if (id === given && this.#table.current(id) !== undefined)
       throw new HearsayError('RowExists', `${definition.name} already has a row ${id}. Use update().`, { id });
     if (definition.isOrdered || after !== undefined) for (const edit of this.#place(id, after)) edits.push(edit);
@@ -150,13 +182,13 @@ export class Collection<F extends Fields> {
   };
 
   /**
-   * Changes the given fields and leaves the others alone. A counter takes `{ add }` and a set `{ add, remove }`; a
+   * Changes the given fields and leaves the others alone. A value that equals the shown one writes nothing, and any
+   * other is an input of the field's validator. A counter takes `{ add }` and a set `{ add, remove }`; a
    * number or an array is applied as the difference from the current value. Undefined resets a field to its default.
    * Does nothing if there is no such row. Throws `InvalidRow`, and the errors of any write.
    */
   readonly update = (id: string, changes: Patch<F>): Write => {
-    const map = this.#table.pathOf(id);
-    const edits = editsOf(this.definition, map, changes, this.#table.hub.source);
+    const edits = updateEdits(this.definition, this.targetOf(id), changes);
     if ('id' in changes && (changes.id as unknown) !== id)
       throw invalidRow(this.definition, [{ field: 'id', message: 'cannot be changed' }]);
     return this.#edit(id, edits);
@@ -169,6 +201,14 @@ export class Collection<F extends Fields> {
   /** Deletes a row with all its fields, also those that the schema does not know. It wins over a concurrent update. */
   readonly delete = (id: string): Write =>
     isId(id) ? this.#host.removeUnder(this.#table.pathOf(id)) : this.#host.write([]);
+
+  /** Internal. */
+  targetOf(id: string): Target {
+    const table = this.#table;
+    // A row that the table has not read was never shown, and the table would never forget its readings.
+    const readings = table.hasRead(id) ? table.readings : new Readings();
+    return { id, map: table.pathOf(id), records: table.hub.source, readings };
+  }
 
   #edit(id: string, edits: readonly Edit[]): Write {
     if (edits.length === 0 || !this.#table.exists(id)) return this.#host.write([]);

@@ -1,5 +1,6 @@
 /** The fields of a collection's schema, and the types of rows that follow from them. */
 import type { Storable, Value } from '../../crdts/value.ts';
+import type { Parts } from './equality.ts';
 import type { InputOf, OutputOf, Validator, Verdict } from './validator.ts';
 
 export interface CounterField {
@@ -61,6 +62,25 @@ export const storedAs = <Inner extends PlainField>(storedName: string, field: In
   field,
 });
 
+/** See `asInput`. */
+export class AsInput<T = unknown> {
+  readonly #input: T;
+
+  constructor(input: T) {
+    this.#input = input;
+  }
+
+  get input(): T {
+    return this.#input;
+  }
+}
+
+/**
+ * Marks a value of `update`, or an element of a set, as an input of the validator. It is then stored even if it equals
+ * the shown value, and replaces the stored value whole.
+ */
+export const asInput = <T>(input: T): AsInput<T> => new AsInput(input);
+
 type Plain<F> = F extends RenamedField<infer Inner> ? Inner : F;
 
 type Widened<F> = F extends string ? string : F extends number ? number : boolean;
@@ -82,12 +102,27 @@ type Given<F> = F extends Validator
       : Widened<F> | undefined;
 
 type Change<F> = F extends Validator
-  ? never
+  ? AsInput<InputOf<F>>
   : F extends CounterField
     ? { readonly add: number }
-    : F extends SetField<infer In, unknown>
-      ? { readonly add?: readonly In[]; readonly remove?: readonly In[] }
-      : never;
+    : F extends SetField<infer In, infer Out>
+      ? Elements<In, Out> | { readonly add?: Elements<In, Out>; readonly remove?: Elements<In, Out> }
+      : AsInput<Given<F>>;
+
+type Elements<In, Out> = readonly (In | Out | AsInput<In>)[];
+
+/** An input or an output, or an object or array with parts of both. */
+type Mixed<In, Out> = In | Out | MixedParts<In, Out>;
+
+type MixedParts<In, Out> = Out extends readonly (infer Item)[]
+  ? In extends readonly (infer Given)[]
+    ? readonly Mixed<Given, Item>[]
+    : never
+  : Out extends Parts
+    ? In extends Parts
+      ? { readonly [Key in keyof Out]: Key extends keyof In ? Mixed<In[Key], Out[Key]> : Out[Key] }
+      : never
+    : never;
 
 type Flat<T> = { [Name in keyof T]: T[Name] } & {};
 
@@ -105,5 +140,10 @@ export type Input<F extends Fields> = Flat<
   }
 >;
 
-/** The argument of `update`. */
-export type Patch<F extends Fields> = { readonly [Name in keyof F]?: Given<Plain<F[Name]>> | Change<Plain<F[Name]>> };
+/** The argument of `update`. It may contain shown values, as in `{ ...row, title }`. */
+export type Patch<F extends Fields> = {
+  readonly [Name in keyof F]?: Mixed<Given<Plain<F[Name]>>, Output<Plain<F[Name]>>> | Change<Plain<F[Name]>>;
+};
+
+/** The value of the field `Name` in an input control. */
+export type Editable<F extends Fields, Name extends keyof F> = Given<Plain<F[Name]>>;

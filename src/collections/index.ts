@@ -2,7 +2,19 @@
 export type { RowChange } from './changes.ts';
 export { type Collection, collection, type Placement } from './collection.ts';
 export { defineCollection, type Definition, type DefinitionOptions, type RowOf } from './definition.ts';
-export { counter, field, type Fields, type Input, type Patch, type Row, set, storedAs } from './fields.ts';
+export {
+  type AsInput,
+  asInput,
+  counter,
+  type Editable,
+  field,
+  type Fields,
+  type Input,
+  type Patch,
+  type Row,
+  set,
+  storedAs,
+} from './fields.ts';
 export type { Query, QueryOptions } from './query.ts';
 export type { Problem } from './rows.ts';
 export { schemaRule, type SchemaRuleOptions } from './rule.ts';

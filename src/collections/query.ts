@@ -12,7 +12,7 @@ type Sort<F extends Fields> = Name<F> | readonly [name: Name<F>, direction: 'asc
 
 export interface QueryOptions<F extends Fields> {
   /**
-   * The values that fields must equal, where undefined matches anything. Or a function, whose result must depend only
+   * The values that fields must equal, where undefined matches anything and is warned of in development. Or a function, whose result must depend only
    * on the row.
    */
   readonly where?: { readonly [N in keyof Row<F>]?: Row<F>[N] | undefined } | ((row: Row<F>) => boolean) | undefined;

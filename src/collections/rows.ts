@@ -10,6 +10,8 @@ import type { Value } from '../../crdts/value.ts';
 import { share } from '../live/sharing.ts';
 import { fieldsOf, NO_BRANCHES, patch, type Records } from '../live/tree.ts';
 import { type Column, type Definition, EDITED, ID, ORDER } from './definition.ts';
+import { keyOf } from './equality.ts';
+import type { Readings } from './readings.ts';
 import { isValid, type Issue, validate } from './validation.ts';
 
 export type AnyRow = { readonly id: string; readonly [name: string]: unknown };
@@ -41,8 +43,11 @@ export const ORDER_SUFFIX = suffixOf(ORDER, 'register');
 
 export class RowReader {
   readonly #columns: readonly (readonly [Path, Column])[];
+  readonly #readings: Readings | undefined;
 
-  constructor({ columns }: Definition) {
+  /** With `readings`, a field shows the same output while its stored value is the same. */
+  constructor({ columns }: Pick<Definition, 'columns'>, readings?: Readings) {
+    this.#readings = readings;
     this.#columns = Array.from(columns.values(), (column) => [suffixOf(column.storedName, column.type), column]);
   }
 
@@ -76,9 +81,9 @@ export class RowReader {
       else if (column.type === 'set') row[column.name] = elementsOf(column, map + suffix, present, issues);
       else {
         const { length } = issues;
-        row[column.name] = validate(column, registerValue(entries, nowMs), issues);
+        row[column.name] = this.#output(id, column, registerValue(entries, nowMs), issues);
         if (issues.length === length) continue;
-        if (isValid(column, undefined)) row[column.name] = validate(column, undefined, []);
+        if (isValid(column, undefined)) row[column.name] = this.#output(id, column, undefined, []);
         else isUsable = false;
       }
     }
@@ -90,18 +95,22 @@ export class RowReader {
       position: typeof position === 'string' && isPosition(position) ? position : '',
     };
   }
+
+  #output(id: string, column: Column, input: unknown, issues: Issue[]): unknown {
+    return this.#readings ? this.#readings.output(id, column, input, issues) : validate(column, input, issues);
+  }
 }
 
-/** Returns the valid elements of a set. */
+/** Returns the valid elements of a set. Inputs with the same output are one element. */
 function elementsOf(column: Column, set: Path, records: Records, issues: Issue[]): unknown[] {
-  const elements: unknown[] = [];
+  const elements = new Map<string, unknown>();
   for (const [path] of records) {
     if (!path.startsWith(set)) continue;
     const { length } = issues;
     const element = validate(column, parsePath(path).element, issues);
-    if (issues.length === length) elements.push(element);
+    if (issues.length === length) elements.set(keyOf(element), element);
   }
-  return elements;
+  return [...elements.values()];
 }
 
 const storedFields = (map: Path, records: Records, nowMs: number): Problem['stored'] =>

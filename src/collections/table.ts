@@ -10,6 +10,7 @@ import { declareCollection } from '../live/row-keys.ts';
 import type { Records } from '../live/tree.ts';
 import type { Definition } from './definition.ts';
 import { Leftovers } from './leftovers.ts';
+import { Readings } from './readings.ts';
 import { ID_SUFFIX, RowReader, type StoredRow } from './rows.ts';
 import { describe } from './validation.ts';
 
@@ -25,6 +26,7 @@ export class Table {
   readonly definition: Definition;
   /** Set once a problem was logged, or the app has asked for the problems itself. */
   isQuiet = false;
+  readonly readings = new Readings();
   readonly #prefix: Path;
   readonly #cursor: Cursor;
   readonly #reader: RowReader;
@@ -40,7 +42,7 @@ export class Table {
     this.definition = definition;
     this.#prefix = keysPrefix(`${definition.name}/`);
     this.#cursor = new Cursor(hub, this.#prefix);
-    this.#reader = new RowReader(definition);
+    this.#reader = new RowReader(definition, this.readings);
     this.#leftovers = new Leftovers(hub.source);
     declareCollection(hub.source, definition.name);
   }
@@ -75,6 +77,11 @@ export class Table {
   current(id: string): StoredRow | undefined {
     if (!isId(id)) return undefined;
     return this.hub.source.isWriting ? this.#read(id, this.#rows.get(id)) : this.get(id);
+  }
+
+  /** Returns true if the table holds the row, or may have shown it in the running batch. */
+  hasRead(id: string): boolean {
+    return this.#rows.has(id) || this.readings.has(id);
   }
 
   /** Returns true if the row is stored, whether or not it is valid. */
@@ -143,12 +150,14 @@ export class Table {
       records.push(record);
     }
     finish();
+    for (const id of this.#rows.keys()) if (!rows.has(id)) this.readings.forget(id);
     this.#rows = rows;
     this.#isWhole = true;
   }
 
   #decode(id: string, map: Path, records: Records, previous: StoredRow | undefined): StoredRow | undefined {
     const row = this.#reader.read(id, map, records, previous);
+    if (typeof row !== 'object') this.readings.forget(id);
     if (row === 'leftovers') {
       this.#leftovers.add(map);
       return undefined;

@@ -11,18 +11,15 @@
  */
 import type { CollectionConfig, PendingMutation } from '@tanstack/db';
 import { HearsayError } from '../../crdts/error.ts';
-import { isEqual } from '../live/sharing.ts';
-import { sourceOf } from '../live/source.ts';
+import { type Source, sourceOf } from '../live/source.ts';
 import type { Write } from '../node/write.ts';
 import type { AppStore } from '../store/app-store.ts';
 import { collection } from './collection.ts';
-import { type Column, type Definition, ID } from './definition.ts';
+import type { Definition } from './definition.ts';
+import { keyOf, type Parts } from './equality.ts';
 import { type Fields, type Input, type Patch, type Row, schemaOf } from './fields.ts';
-import { newId } from './ids.ts';
-import { type Issue, isValid, validate } from './validation.ts';
+import { OptimisticRows } from './optimistic-rows.ts';
 import type { Validator, Verdict } from './validator.ts';
-
-type Values = { readonly [name: string]: unknown };
 
 type Mutation = Pick<PendingMutation, 'type' | 'key' | 'original' | 'modified' | 'changes'> & {
   readonly collection: { readonly id: string; readonly config: { readonly sync: object } };
@@ -37,10 +34,22 @@ export type HearsayCollectionOptions<F extends Fields> = CollectionConfig<
 interface Target {
   readonly store: AppStore<Write>;
   readonly definition: Definition;
+  readonly pending: OptimisticRows;
 }
 
 /** By the `sync` option of a TanStack collection, which stays the same object when an app spreads the options. */
 const targets = new WeakMap<object, Target>();
+
+/** The stores and spaces of this process are numbered in the order of their first use. */
+const numbers = new WeakMap<Source, number>();
+let lastNumber = 0;
+
+/** TanStack DB takes collections with the same id for one collection. */
+function idOf(source: Source, { name }: Definition): string {
+  const number = numbers.get(source) ?? ++lastNumber;
+  numbers.set(source, number);
+  return number === 1 ? name : `${name}#${number}`;
+}
 
 /**
  * Returns the options for TanStack DB's `createCollection`. The collection is ready once the store is not loading.
@@ -52,11 +61,11 @@ export function hearsayCollectionOptions<F extends Fields>(
 ): HearsayCollectionOptions<F> {
   const rows = collection(store, definition);
   const source = sourceOf(store);
-  let shown = (_id: string): Values | undefined => undefined;
+  const pending = new OptimisticRows(collection(store, definition as Definition));
   const sync: HearsayCollectionOptions<F>['sync'] = {
     rowUpdateMode: 'full',
     sync({ collection: copy, begin, write, commit, markReady }) {
-      shown = (id) => copy.get(id);
+      pending.copy = copy;
       const stopChanges = rows.onChange((changes) => {
         begin();
         for (const { id, row, previous } of changes) {
@@ -75,11 +84,11 @@ export function hearsayCollectionOptions<F extends Fields>(
       return () => [stopChanges, stopSteps].forEach((stop) => stop());
     },
   };
-  targets.set(sync, { store, definition });
+  targets.set(sync, { store, definition, pending });
   return {
-    id: definition.name,
+    id: idOf(source, definition),
     getKey: ({ id }) => id,
-    schema: schemaOf((values) => completed(definition, values as Values, shown) as Verdict<Row<F>>),
+    schema: schemaOf((values) => pending.rowOf(values as Parts) as Verdict<Row<F>>),
     sync,
     onInsert: writeTransaction,
     onUpdate: writeTransaction,
@@ -109,55 +118,29 @@ export async function writeTransaction({
   });
 }
 
-function apply({ type, key, original, modified, changes }: Mutation, { store, definition }: Target): Write {
+function apply({ type, key, original, modified, changes }: Mutation, { store, definition, pending }: Target): Write {
   const rows = collection(store, definition);
-  if (type === 'delete') return rows.delete(key as string);
+  const id = key as string;
+  if (type === 'delete') return rows.delete(id);
+  const valueOf = (name: string): unknown => {
+    const column = definition.columns.get(name);
+    const [before, after] = [(original as Parts)[name], modified[name]];
+    if (column === undefined) return after;
+    const givenFor = (output: unknown): unknown => pending.givenFor(id, column, output);
+    if (column.type === 'register') return givenFor(after);
+    if (type === 'insert') return column.type === 'set' ? (after as unknown[]).map(givenFor) : after;
+    // The store may have additions that TanStack DB did not show yet. Writing only the difference keeps those.
+    if (column.type === 'counter') return { add: (after as number) - (before as number) };
+    return { add: without(after, before).map(givenFor), remove: without(before, after) };
+  };
   // TanStack DB adds properties of its own to rows.
   const isOwn = (name: string): boolean => !name.startsWith('$') || definition.columns.has(name);
   const names = Object.keys(type === 'insert' ? modified : changes).filter(isOwn);
-  const valueOf = (name: string): unknown =>
-    type === 'insert'
-      ? modified[name]
-      : difference(definition.columns.get(name), (original as Values)[name], modified[name]);
   const values = Object.fromEntries(names.map((name) => [name, valueOf(name)]));
-  return type === 'insert' ? rows.insert(values as Input<Fields>) : rows.update(key as string, values as Patch<Fields>);
+  return type === 'insert' ? rows.insert(values as Input<Fields>) : rows.update(id, values as Patch<Fields>);
 }
 
-/** The store may have additions that TanStack DB did not show yet. Writing only the difference keeps those. */
-function difference(column: Column | undefined, before: unknown, after: unknown): unknown {
-  if (column?.type === 'counter') return { add: (after as number) - (before as number) };
-  if (column?.type !== 'set') return after;
-  const without = (all: unknown, some: unknown): unknown[] =>
-    (all as unknown[]).filter((element) => !(some as unknown[]).some((other) => isEqual(element, other)));
-  return { add: without(after, before), remove: without(before, after) };
-}
-
-/**
- * Validates a row that is being inserted or updated, and fills in its id and defaults. Values stay as they were given,
- * because the store holds a validator's input.
- */
-function completed(
-  { columns }: Definition,
-  values: Values,
-  shown: (id: string) => Values | undefined,
-): Verdict<Values> {
-  const row: Record<string, unknown> = { ...values, [ID]: values[ID] ?? newId() };
-  const current = shown(row[ID] as string);
-  const issues: Issue[] = [];
-  for (const column of columns.values()) {
-    const value = values[column.name];
-    // An unchanged value is a validator's output, which need not be a valid input.
-    if (value !== undefined && isEqual(value, current?.[column.name])) continue;
-    if (column.type !== 'set') {
-      const output = validate(column, value, issues);
-      if (value === undefined && output !== undefined && isValid(column, output)) row[column.name] = output;
-    } else if (value === undefined) row[column.name] = [];
-    else if (!Array.isArray(value)) issues.push({ field: column.name, message: 'expected an array' });
-    else {
-      const held = (current?.[column.name] ?? []) as readonly unknown[];
-      for (const element of value) if (!held.some((each) => isEqual(each, element))) validate(column, element, issues);
-    }
-  }
-  if (issues.length === 0) return { value: row };
-  return { issues: issues.map(({ field, message }) => ({ message, path: field.split('.') })) };
+function without(all: unknown, some: unknown): unknown[] {
+  const keys = new Set((some as unknown[]).map((element) => keyOf(element)));
+  return (all as unknown[]).filter((element) => !keys.has(keyOf(element)));
 }

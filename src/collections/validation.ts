@@ -28,11 +28,20 @@ export function validate({ name, schema }: Column, value: unknown, issues: Issue
   return undefined;
 }
 
-export const isValid = (column: Column, value: unknown): boolean => {
+/** A stored value, or undefined for none, and the validator's output for it. */
+export interface Reading {
+  readonly input: unknown;
+  readonly output: unknown;
+}
+
+/** Returns undefined if the input is invalid. */
+export function readingOf(column: Column, input: unknown): Reading | undefined {
   const issues: Issue[] = [];
-  validate(column, value, issues);
-  return issues.length === 0;
-};
+  const output = validate(column, input, issues);
+  return issues.length === 0 ? { input, output } : undefined;
+}
+
+export const isValid = (column: Column, value: unknown): boolean => readingOf(column, value) !== undefined;
 
 export const describe = (issues: readonly Issue[]): string =>
   issues.map(({ field, message }) => `${field}: ${message}`).join('; ');

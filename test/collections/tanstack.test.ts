@@ -1,9 +1,11 @@
 import {
   BasicIndex,
+  collectionOptions,
   count,
   createCollection,
   createLiveQueryCollection,
   createTransaction,
+  DbClient,
   eq,
   localOnlyCollectionOptions,
   sum,
@@ -178,4 +180,86 @@ test('a collection is not ready while the store is loading', async () => {
   isLoading = false;
   void collection(store, todos).insert({ project: 'home', title: 'milk' });
   expect([todoRows.status, todoRows.size]).toEqual(['ready', 2]);
+});
+
+const offers = defineCollection('offers', {
+  title: '',
+  price: z
+    .number()
+    .default(5)
+    .transform((euros) => euros * 100),
+  made: z
+    .number()
+    .default(Math.random)
+    .transform((share) => new Date(share * 1e12)),
+  link: z
+    .string()
+    .transform((text) => new URL(text))
+    .optional(),
+  size: z.object({ metres: z.number().transform((metres) => metres * 100), note: z.string() }).optional(),
+  tags: set(z.string().trim().toLowerCase()),
+});
+
+test('an optimistic row shows what the store will show, and the store gets the inputs', async () => {
+  const store = await openStore();
+  const copy = createCollection(hearsayCollectionOptions(store, offers));
+  await copy.preload();
+  async function shows(mutate: () => unknown, expected: object): Promise<void> {
+    const transaction = createTransaction({ mutationFn: writeTransaction, autoCommit: false });
+    transaction.mutate(() => void mutate());
+    const optimistic = copy.get('x');
+    expect(optimistic).toMatchObject(expected);
+    // Another mutation makes the adapter forget the inputs of finished transactions.
+    await copy.insert({}).isPersisted.promise;
+    await transaction.commit();
+    expect(optimistic).toMatchObject(collection(store, offers).get('x')!);
+  }
+  await shows(
+    () => {
+      copy.insert({ id: 'x', link: 'http://a.test', size: { metres: 2, note: '' }, tags: ['Shop ', 'shop'] });
+      copy.update('x', (draft) => void (draft.size!.note = 'new'));
+    },
+    { price: 500, link: new URL('http://a.test'), size: { metres: 200, note: 'new' }, tags: ['shop'] },
+  );
+  await shows(() => copy.update('x', (draft) => void (draft.size!.note = 'old')), { size: { metres: 200 } });
+  await shows(() => copy.update('x', (draft) => Object.assign(draft, { price: 7, tags: ['Home'] })), {
+    price: 700,
+    tags: ['home'],
+  });
+  expect(store.map('offers/x').toObject()).toMatchObject({ price: 7, size: { metres: 2 }, tags: ['Home'] });
+  await shows(() => copy.update('x', (draft) => Object.assign(draft, { price: undefined, tags: [] })), { price: 500 });
+});
+
+test('an update keeps what only a newer version knows', async () => {
+  const store = await openStore();
+  const copy = createCollection(hearsayCollectionOptions(store, offers));
+  await copy.preload();
+  collection(store, offers).problems.get();
+  void collection(store, offers).insert({ id: 'x' });
+  const map = store.map('offers/x');
+  void map.set('size', { metres: 2, note: '', colour: 'red' });
+  void map.field('tags').set().add(7);
+  await copy.update('x', (draft) => {
+    draft.size!.note = 'old';
+    draft.tags = ['home'];
+  }).isPersisted.promise;
+  expect(map.toObject()).toMatchObject({ size: { metres: 2, note: 'old', colour: 'red' }, tags: [7, 'home'] });
+});
+
+test('one definition in two stores gives two collections', async () => {
+  const stores = [await openStore(), await openStore()] as const;
+  const client = new DbClient();
+  const copies = stores.map((store) => client.collection(collectionOptions(hearsayCollectionOptions(store, projects))));
+  await copies[1]?.preload();
+  await copies[1]?.insert({ id: 'x', name: 'Home' }).isPersisted.promise;
+  expect(stores.map((store) => [...store.keys()])).toEqual([[], ['projects/x']]);
+  expect(hearsayCollectionOptions(stores[1], projects).id).toBe(copies[1]?.id);
+});
+
+test('one definition in two spaces has two ids', async () => {
+  const store = await openStore({ storage: 'memory', alone: true });
+  await store.spaces.enable();
+  await using a = await store.space('a');
+  await using b = await store.space('b');
+  expect(new Set([store, a, b].map((each) => hearsayCollectionOptions(each, projects).id)).size).toBe(3);
 });

@@ -1,0 +1,40 @@
+/**
+ * Warns in development about `where: { owner: undefined }`, which matches every row. That suits an optional filter,
+ * but is more often a variable that is not loaded yet, and then shows other people's rows.
+ */
+import type { Definition } from './definition.ts';
+
+/** After this many warnings there are no more. */
+const PLACES_MAX = 100;
+
+const warned = new Set<string>();
+
+/** Warns once for each field and calling line. It must be called directly by `Collection.query`. */
+export function warnOfUndefined({ name }: Definition, where: unknown): void {
+  if (typeof where !== 'object' || where === null) return;
+  for (const [field, value] of Object.entries(where)) {
+    if (value !== undefined || warned.size >= PLACES_MAX || !isDevelopment()) continue;
+    // The first two frames are this function and `query`. Only V8 starts with the error's name.
+    const frames = (new Error().stack ?? '')
+      .replace(/^Error.*\n/, '')
+      .split('\n')
+      .slice(2);
+    const place = frames.find((frame) => !/\buseQuery(Ids)?\d*\b/.test(frame))?.trim() ?? '';
+    if (warned.has(`${field} ${place}`)) continue;
+    warned.add(`${field} ${place}`);
+    const advice = 'To match every row, leave the field out. To find rows without a value, pass a function.';
+    console.warn(
+      `hearsay: where.${field} is undefined in a query of ${name}, so it matches every row. ${advice}\n  ${place}`,
+    );
+  }
+}
+
+function isDevelopment(): boolean {
+  try {
+    // Bundlers replace exactly this expression.
+    return process.env.NODE_ENV !== 'production';
+  } catch {
+    // A page without a bundler has no `process`, and no production build.
+    return true;
+  }
+}
