@@ -11,4 +11,5 @@
 export { useCollection, useQuery, useQueryIds, useRow, useStatus, useValue } from './hooks.ts';
 export { usePresence } from './presence.ts';
 export { StoreProvider, type StoreProviderProps, useStore } from './provider.ts';
+export { type FieldState, useField } from './use-field.ts';
 export { useLive } from './use-live.ts';

@@ -1,4 +1,4 @@
-import { useCollection, usePresence, useQuery, useStatus, useStore } from 'hearsay/react';
+import { useCollection, useField, usePresence, useQuery, useStatus, useStore } from 'hearsay/react';
 import { useState } from 'react';
 import { NoteEditor } from './NoteEditor.tsx';
 import { notes, textKeyOf } from './schema.ts';
@@ -27,14 +27,15 @@ export function App() {
           </button>
         ))}
       </nav>
-      {note ? <Note key={note.id} {...note} /> : <p className="empty">{isLoading ? 'Loading…' : 'No notes yet.'}</p>}
+      {note ? <Note key={note.id} id={note.id} /> : <p className="empty">{isLoading ? 'Loading…' : 'No notes yet.'}</p>}
     </main>
   );
 }
 
-function Note({ id, title }: { id: string; title: string }) {
+function Note({ id }: { id: string }) {
   const store = useStore();
   const list = useCollection(notes);
+  const title = useField(notes, id, 'title');
   function remove() {
     if (!confirm('Delete this note for everyone?')) return;
     void store.batch(() => {
@@ -45,17 +46,17 @@ function Note({ id, title }: { id: string; title: string }) {
   return (
     <article>
       <div className="title">
-        <input
-          aria-label="Title"
-          placeholder="Untitled"
-          value={title}
-          onChange={(event) => void list.update(id, { title: event.target.value })}
-        />
+        <input aria-label="Title" placeholder="Untitled" {...title.props} />
         <Visitors id={id} />
         <button aria-label="Delete note" onClick={remove}>
           ×
         </button>
       </div>
+      {title.issue && (
+        <p className="issue" role="alert">
+          {title.issue}
+        </p>
+      )}
       <NoteEditor id={id} />
     </article>
   );

@@ -1,4 +1,4 @@
-import { useCollection, useQueryIds, useRow, useStatus, useStore } from 'hearsay/react';
+import { useCollection, useField, useQueryIds, useRow, useStatus, useStore } from 'hearsay/react';
 import { memo, useState } from 'react';
 import { todos } from './schema.ts';
 import { Status } from './Status.tsx';
@@ -59,6 +59,7 @@ function List({ filter }: { filter: Filter }) {
 const Todo = memo(function Todo({ id }: { id: string }) {
   const list = useCollection(todos);
   const todo = useRow(todos, id);
+  const title = useField(todos, id, 'title');
   if (todo === undefined) return null;
   return (
     <li className={todo.done ? 'done' : undefined}>
@@ -70,14 +71,11 @@ const Todo = memo(function Todo({ id }: { id: string }) {
           onChange={(event) => void list.update(id, { done: event.target.checked })}
         />
       </label>
-      <input
-        aria-label="Title"
-        value={todo.title}
-        onChange={(event) => void list.update(id, { title: event.target.value })}
-      />
+      <input aria-label="Title" {...title.props} />
       <button aria-label={`Delete ${todo.title}`} onClick={() => void list.delete(id)}>
         ×
       </button>
+      {title.issue && <p role="alert">{title.issue}</p>}
     </li>
   );
 });

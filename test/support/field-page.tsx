@@ -1,0 +1,72 @@
+/** The page of use-field.test.ts: one input per field of a row, under Strict Mode, on the browser build of the store. */
+import { open, type OpenOptions } from 'hearsay';
+import { type ReactNode, StrictMode } from 'react';
+import { flushSync } from 'react-dom';
+import { createRoot } from 'react-dom/client';
+import { z } from 'zod';
+import { collection, defineCollection } from '../../src/collections/index.ts';
+import type { Store } from '../../src/index.ts';
+import { type UndoHistory, undoHistory } from '../../src/live/index.ts';
+import { PAUSE_MS } from '../../src/react/draft.ts';
+import { StoreProvider, useField } from '../../src/react/index.ts';
+
+const tasks = defineCollection('tasks', {
+  plain: '',
+  required: z.string().min(1, 'Enter a title.'),
+  trimmed: z.string().trim(),
+  price: z.number().transform((euros) => euros * 100),
+});
+
+function Input({ id, name }: { id: string; name: keyof typeof tasks.fields }): ReactNode {
+  const { props, issue } = useField(tasks, id, name);
+  return (
+    <p>
+      <input id={name} {...props} />
+      <output id={`${name}-issue`}>{issue}</output>
+    </p>
+  );
+}
+
+/** The timers that end typing, which run only when the test says so. The store keeps its real timers. */
+const pauses = new Map<number, () => void>();
+const [start, clear] = [window.setTimeout.bind(window), window.clearTimeout.bind(window)];
+let lastPause = 0;
+Object.assign(window, {
+  setTimeout(run: () => void, ms: number, ...rest: unknown[]): number {
+    if (ms !== PAUSE_MS) return start(run, ms, ...rest);
+    pauses.set(--lastPause, run);
+    return lastPause;
+  },
+  clearTimeout: (timer: number) => pauses.delete(timer) || clear(timer),
+});
+
+const root = createRoot(document.body.appendChild(document.createElement('main')));
+let store: Store;
+let history: UndoHistory;
+
+const app = {
+  async open(options: OpenOptions): Promise<void> {
+    store = (await open(options)) as unknown as Store;
+    history = undoHistory(store, { groupMs: 60_000 });
+    await store.synced();
+  },
+  /** The inputs have no key for the row, so they stay mounted when it changes. */
+  show(id: string): void {
+    const inputs = (['plain', 'required', 'trimmed', 'price'] as const).map((name) => (
+      <Input key={name} id={id} name={name} />
+    ));
+    flushSync(() =>
+      root.render(
+        <StrictMode>
+          <StoreProvider store={store}>{inputs}</StoreProvider>
+        </StrictMode>,
+      ),
+    );
+  },
+  row: (id: string) => collection(store, tasks).get(id),
+  pause: (): void => pauses.forEach((run, timer) => pauses.delete(timer) && run()),
+  undo: (): void => void history.undo(),
+};
+
+export type App = typeof app;
+Object.assign(globalThis, { app });
