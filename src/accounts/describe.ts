@@ -38,6 +38,7 @@ export interface Unsaved {
 interface Draft extends UnsavedRow {
   kind: UnsavedRow['kind'];
   readonly values: Record<string, unknown>;
+  isMoved?: true;
 }
 
 /** For a document, a write's `value` is true unless it is a delete. */
@@ -53,7 +54,7 @@ export function describe(records: readonly UnsavedWrite[], definitions: readonly
       continue;
     }
     const place = placeOf(key, definitions);
-    const row = place && (rows.get(key) ?? { ...place.row, kind: 'move' as const, values: {} });
+    const row: Draft | undefined = place && (rows.get(key) ?? { ...place.row, kind: 'update', values: {} });
     if (place !== undefined && row !== undefined && addTo(row, place.definition, record)) rows.set(key, row);
     else writes.push(record);
   }
@@ -88,11 +89,10 @@ function addTo(
 ): boolean {
   const [field] = fields;
   if (fields.length !== 1) return false;
-  if (field === ORDER) return true;
+  if (field === ORDER) return (row.isMoved = true);
   const column = [...columns.values()].find((each) => each.storedName === field && each.type === type);
   if (column === undefined && field !== ID && field !== EDITED) return false;
   if (field === ID) row.kind = value === undefined && isTooLarge !== true ? 'delete' : 'insert';
-  else if (row.kind === 'move' && column !== undefined) row.kind = 'update';
   if (column === undefined || isTooLarge === true) return true;
   if (type === 'register') row.values[column.name] = value;
   else if (type === 'counter') row.values[column.name] = value === undefined ? 0 : new Change({ add: value });
@@ -112,10 +112,11 @@ class Change {
   }
 }
 
-function finished({ kind, values, ...row }: Draft): UnsavedRow {
+function finished({ kind, values, isMoved, ...row }: Draft): UnsavedRow {
   const entries = Object.entries(kind === 'delete' ? {} : values).map(([name, value]) => [
     name,
     value instanceof Change ? (kind === 'insert' ? value.parts.add : value.parts) : value,
   ]);
-  return { ...row, kind, values: Object.fromEntries(entries) };
+  const isMove = kind === 'update' && isMoved === true && entries.length === 0;
+  return { ...row, kind: isMove ? 'move' : kind, values: Object.fromEntries(entries) };
 }
