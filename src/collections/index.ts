@@ -16,6 +16,16 @@ export {
   storedAs,
 } from './fields.ts';
 export type { Query, QueryOptions } from './query.ts';
+export { type ReadRows, readRows, type RowFilter } from './read-rows.ts';
+export {
+  type RowDelete,
+  type RowInsert,
+  type RowRequest,
+  type RowRules,
+  rowRules,
+  type RowRulesOptions,
+  type RowUpdate,
+} from './row-rules.ts';
 export type { Problem } from './rows.ts';
 export { schemaRule, type SchemaRuleOptions } from './rule.ts';
 export type { Issue } from './validation.ts';

@@ -4,9 +4,16 @@ import * as Y from 'yjs';
 import { z } from 'zod';
 import { refusedWrites } from '../../src/accounts/refused.ts';
 import { Client } from '../../src/client/index.ts';
-import { collection, counter, defineCollection, set, storedAs } from '../../src/collections/index.ts';
-import { readRows } from '../../src/collections/read-rows.ts';
-import { type RowRules, rowRules } from '../../src/collections/row-rules.ts';
+import {
+  collection,
+  counter,
+  defineCollection,
+  readRows,
+  type RowRules,
+  rowRules,
+  set,
+  storedAs,
+} from '../../src/collections/index.ts';
 import { HearsayProvider } from '../../src/documents/yjs.ts';
 import { filesOf } from '../../src/files/index.ts';
 import { type AnyRule, generateKey, issueToken, type OpenOptions, type Store } from '../../src/index.ts';
