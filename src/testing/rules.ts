@@ -16,7 +16,7 @@ import { noticesOf } from '../cluster/notices.ts';
 import { refusedAt } from '../replica/notice-reading.ts';
 import { roleInNodeWith } from '../replica/roles.ts';
 import { Replica } from '../replica/replica.ts';
-import type { Rule } from '../replica/rules/rule.ts';
+import type { AnyRule, Rule } from '../replica/rules/rule.ts';
 import { refusalsIn, refusedDotsOf, stateIn } from '../replica/stored-refusals.ts';
 import { Cluster } from './cluster.ts';
 import { failure } from './failure.ts';
@@ -159,7 +159,7 @@ export class RuledCluster {
   onStep: (node: SimulatedNode) => void = () => {};
 
   /** `rules` has one entry for each member. Null is a member without rules. */
-  constructor(seed: number, rules: readonly (Rule | null)[], tell?: (line: string) => void) {
+  constructor(seed: number, rules: readonly (AnyRule | null)[], tell?: (line: string) => void) {
     const random = Random.of(seed, 7);
     this.cluster = new Cluster({
       seed,

@@ -51,6 +51,7 @@ export interface Judge {
   applyTo(token: Grant | null): boolean;
   judge(changes: readonly Change[], token: Grant | null): Refusal | null;
   mayRefuse(link: Link): boolean;
+  mayBeEarly(changes: readonly Change[]): boolean;
   revert(changes: readonly Change[], refusal: Refusal, link: Link): void;
   follow(meeting: Meeting): void;
   noted(notes: readonly Path[]): void;
@@ -302,7 +303,8 @@ export class LinkGate implements Gate {
     const changed = [...changes.values()];
     const refusal = changed.length === 0 ? null : this.#judge.judge(changed, this.#token);
     const isEarly = refusal !== null && changed.some(endsChain) && !this.#hasTurn();
-    const mayWait = refusal !== null || changed.some((each) => this.#mayBeCorrection(each));
+    const mayWait =
+      refusal !== null || this.#judge.mayBeEarly(changed) || changed.some((each) => this.#mayBeCorrection(each));
     const isCrowded = refusal !== null && !this.#judge.mayRefuse(this.#link);
     if ((mayWait && this.#mustWait(changed)) || isEarly || isCrowded) {
       this.#core.count('rules: postponed');

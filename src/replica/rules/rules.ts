@@ -152,6 +152,15 @@ export class Rules {
     );
   }
 
+  /**
+   * Whether an allowed batch must wait for the leaf's other events, like a refused one. A removal that finds nothing may
+   * be aimed at a row that is still on its way here, and no rule per row has seen that row.
+   */
+  mayBeEarly(changes: readonly Change[]): boolean {
+    const isBlind = ({ before, after }: Change): boolean => ofKind([...before, ...after], 'live').length === 0;
+    return this.#rules.some((rule) => typeof rule !== 'function') && changes.some(isBlind);
+  }
+
   /** ⚑ refusal-closed: only `true` allows a write. */
   #askRules(given: readonly Change[], token: Grant | null): Refusal | null {
     if (given[0] === undefined) return null;
