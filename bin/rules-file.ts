@@ -1,22 +1,85 @@
-/** Loads the module that `hearsay start --rules` names. */
-import { resolve } from 'node:path';
+/**
+ * Loads the module that `hearsay start --rules` names. It usually imports the app's `schema.ts`, which Node 20 cannot
+ * load. Later versions cannot either if it has an enum, or an import without an extension. The app's own tsx or Vite
+ * loads such a module.
+ */
+import { existsSync } from 'node:fs';
+import { createRequire } from 'node:module';
+import { dirname, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import type { Rule } from '../src/index.ts';
+import type { AnyRule } from '../src/index.ts';
 import { usageFailure } from './failure.ts';
 import { oneLine } from './output.ts';
 
-const HINT = 'The file must be a JavaScript module whose default export is a rule, or an array of rules.';
+const HINT =
+  "The file's default export must be a rule or an array of rules, as in: export default [schemaRule(todos), rowRules(todos, { … })]";
+const TOOL_HINT =
+  'If it uses TypeScript, run "npm install tsx" in the project that has this file. hearsay then loads it with tsx.';
 
-export async function rulesIn(file: string): Promise<readonly Rule[]> {
-  let exported: unknown;
+/** Node throws these, or a `SyntaxError`, for a module that is written for a bundler. None of its code has run then. */
+const BUNDLER_CODES = [
+  'ERR_UNKNOWN_FILE_EXTENSION',
+  'ERR_MODULE_NOT_FOUND',
+  'ERR_UNSUPPORTED_DIR_IMPORT',
+  'ERR_UNSUPPORTED_NODE_MODULES_TYPE_STRIPPING',
+];
+
+type Exports = { readonly default?: unknown; readonly __esModule?: unknown };
+type Tsx = { tsImport(url: string, parent: string): Promise<Exports> };
+type Vite = { runnerImport?(path: string, config: object): Promise<{ module: Exports }> };
+/** An entry of `exports` in a package.json. */
+type Target = string | { readonly import?: Target; readonly default?: Target };
+
+export async function rulesIn(file: string): Promise<readonly AnyRule[]> {
+  const path = resolve(file);
+  const cannotLoad = (why: unknown, hint: string): Error =>
+    usageFailure(`Cannot load the rules in ${oneLine(file)}: ${oneLine(messageOf(why))}`, hint);
+  if (!existsSync(path)) throw cannotLoad('there is no such file.', HINT);
+  const exports = await (import(pathToFileURL(path).href) as Promise<Exports>).catch(async (error: unknown) => {
+    if (!needsTool(error)) throw cannotLoad(error, HINT);
+    const loaded = await loadWithTool(path).catch((cause: unknown) => Promise.reject(cannotLoad(cause, HINT)));
+    return loaded ?? Promise.reject(cannotLoad(error, TOOL_HINT));
+  });
+  const rules = [defaultOf(exports)].flat();
+  if (rules.length === 0 || !rules.every(isRule)) throw usageFailure(`${oneLine(file)} exports no rule.`, HINT);
+  return rules;
+}
+
+const messageOf = (error: unknown): string => (error instanceof Error ? error.message : String(error));
+
+const needsTool = (error: unknown): boolean =>
+  error instanceof SyntaxError || BUNDLER_CODES.includes(Object(error).code as string);
+
+const isRule = (rule: unknown): rule is AnyRule => typeof rule === 'function' || 'judgeBatch' in Object(rule);
+
+/** A module that was compiled to CommonJS has all its exports in the default one. */
+function defaultOf({ default: exported }: Exports): unknown {
+  const inner = Object(exported) as Exports;
+  return inner.__esModule === true ? inner.default : exported;
+}
+
+/** Resolves to undefined if the project has neither tsx nor Vite 6.1 or later. */
+async function loadWithTool(path: string): Promise<Exports | undefined> {
+  const url = pathToFileURL(path).href;
+  const tsx = await importFrom<Tsx>(path, 'tsx', './esm/api');
+  if (tsx !== undefined) return tsx.tsImport(url, url);
+  const vite = await importFrom<Vite>(path, 'vite', '.');
+  return (await vite?.runnerImport?.(path, { root: dirname(path), logLevel: 'silent' }))?.module;
+}
+
+/**
+ * Imports an entry point of a package as the file at `path` would. Resolves to undefined if it is not installed there.
+ * Node resolves from another file only for `require`, and the CommonJS builds of these tools do not work here.
+ */
+async function importFrom<Package>(path: string, name: string, entry: string): Promise<Package | undefined> {
+  const require = createRequire(path);
+  let manifest: string;
   try {
-    ({ default: exported } = await import(pathToFileURL(resolve(file)).href));
-  } catch (error) {
-    const why = error instanceof Error ? error.message : String(error);
-    throw usageFailure(`Cannot load the rules in ${oneLine(file)}: ${oneLine(why)}`, HINT);
+    manifest = require.resolve(`${name}/package.json`);
+  } catch {
+    return undefined;
   }
-  const rules = [exported].flat();
-  if (rules.length === 0 || !rules.every((rule) => typeof rule === 'function'))
-    throw usageFailure(`${oneLine(file)} exports no rule.`, HINT);
-  return rules as Rule[];
+  let target = (require(manifest) as { exports?: Record<string, Target> }).exports?.[entry];
+  while (typeof target === 'object') target = target.import ?? target.default;
+  return target === undefined ? undefined : ((await import(new URL(target, pathToFileURL(manifest)).href)) as Package);
 }

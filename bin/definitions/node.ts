@@ -83,7 +83,7 @@ export function defineNode(program: Command): void {
         .choices(['strict', 'relaxed'])
         .default('strict'),
     )
-    .option('--rules <file>', 'members: a JavaScript module with write rules for leaves and HTTP clients')
+    .option('--rules <file>', 'members: a JavaScript or TypeScript module with write rules for leaves and HTTP clients')
     .option(
       '--journal <entries>',
       'keep this many replaced or deleted values for hearsay explain; default: none',
