@@ -1,19 +1,13 @@
 /**
  * The app's own backend, which signs users in and gives them tokens. It stands in for a real one: it asks for no
- * password, lets anybody remove anybody from the team, and forgets everything when it stops.
+ * password, gives the admin role to whoever signs in as "admin", lets anybody remove anybody from the team, and forgets
+ * everything when it stops.
  */
-import type { Rule, Store } from 'hearsay';
-import { schemaRule } from 'hearsay/collections';
+import type { Store } from 'hearsay';
 import type { Connect, Plugin } from 'vite';
-import { items, prefixOf, TEAM } from './src/schema.ts';
+import { prefixOf, TEAM } from './src/schema.ts';
 
 const TOKEN_MS = Number(process.env['TOKEN_MS'] ?? 3_600_000);
-
-const noShouting: Rule = ({ key, fields, newValue }) =>
-  !(key.startsWith(TEAM) && fields[0] === 'text' && typeof newValue === 'string' && newValue.endsWith('!!!')) ||
-  'Please do not shout in the team list.';
-
-export const rules = [schemaRule(items), noShouting];
 
 export function backend(node: Promise<Store>): Plugin {
   const sessions = new Map<string, string>();
@@ -36,7 +30,8 @@ export function backend(node: Promise<Store>): Plugin {
     const store = await node;
     if (url.pathname === '/token') {
       const write = removed.has(user) ? [prefixOf(user)] : [prefixOf(user), TEAM];
-      return [200, await store.issueToken({ user, write, ttlMs: TOKEN_MS, quotaBytes: 1_000_000 })];
+      const claims = { role: user === 'admin' ? 'admin' : 'member' };
+      return [200, await store.issueToken({ user, write, claims, ttlMs: TOKEN_MS, quotaBytes: 1_000_000 })];
     }
     if (url.pathname === '/sign-out') sessions.delete(session);
     else if (url.pathname === '/remove' && isName) {

@@ -1,5 +1,5 @@
 import { HearsayError } from 'hearsay';
-import { refusedWrites, withheldWrites } from 'hearsay/accounts';
+import { refusedActions, withheldWrites } from 'hearsay/accounts';
 import { useCollection, useLive, useQuery, useStatus, useStore } from 'hearsay/react';
 import { useState } from 'react';
 import { call } from './api.ts';
@@ -35,24 +35,25 @@ export function App({ user }: { user: string }) {
         <button onClick={() => void signOut()}>Sign out</button>
       </header>
       <NotSaved />
-      <List title="Private" prefix={prefixOf(user)} />
-      {isInTeam && <List title="Team" prefix={TEAM} />}
+      <List title="Private" prefix={prefixOf(user)} user={user} />
+      {isInTeam && <List title="Team" prefix={TEAM} user={user} />}
       {isInTeam && <Form label="Team member" button="Remove" submit={(name) => call('remove', name)} />}
     </main>
   );
 }
 
-function List({ title, prefix }: { title: string; prefix: string }) {
+function List({ title, prefix, user }: { title: string; prefix: string; user: string }) {
   const list = useCollection(items.under(prefix));
   const rows = useQuery(items.under(prefix));
   return (
     <section aria-label={title}>
       <h2>{title}</h2>
-      <Form label={`${title} item`} button="Add" submit={(text) => list.insert({ text })} />
+      <Form label={`${title} item`} button="Add" submit={(text) => list.insert({ text, author: user })} />
       <ul>
-        {rows.map(({ id, text }) => (
+        {rows.map(({ id, text, author }) => (
           <li key={id}>
             <span>{text}</span>
+            {author !== user && <small>{author}</small>}
             <button onClick={() => void list.delete(id)}>Delete</button>
           </li>
         ))}
@@ -64,18 +65,23 @@ function List({ title, prefix }: { title: string; prefix: string }) {
 /** Shows the writes that a rule has refused, and those that the token has stopped allowing. */
 function NotSaved() {
   const store = useStore();
-  const [refused, withheld] = [refusedWrites(store), withheldWrites(store)];
-  const writes = [
-    ...useLive(refused).map((write) => ({ ...write, list: refused })),
-    ...useLive(withheld).map((write) => ({ ...write, list: withheld, reason: 'You have left the team.' })),
+  const [refused, withheld] = [refusedActions(store, [items]), withheldWrites(store)];
+  const notices = [
+    ...useLive(refused).map(({ id, rows, reason }) => ({ id, list: refused, text: rows[0]?.values['text'], reason })),
+    ...useLive(withheld).map(({ id, fields, value }) => {
+      const isText = fields[0] === 'text';
+      return { id, list: withheld, text: value, reason: isText ? 'You have left the team.' : null };
+    }),
   ];
-  if (writes.length === 0) return null;
+  if (notices.length === 0) return null;
   return (
     <div role="alert">
-      {writes.map(({ id, fields, value, reason }) =>
-        fields[0] === 'text' && typeof value === 'string' ? <p key={id}>{`Not saved: “${value}”. ${reason}`}</p> : null,
+      {notices.map(({ id, text, reason }) =>
+        reason === null ? null : (
+          <p key={id}>{`Not saved${typeof text === 'string' ? `: “${text}”` : ''}. ${reason}`}</p>
+        ),
       )}
-      <button onClick={() => writes.forEach(({ id, list }) => void list.dismiss(id))}>Dismiss</button>
+      <button onClick={() => notices.forEach(({ id, list }) => void list.dismiss(id))}>Dismiss</button>
     </div>
   );
 }

@@ -91,6 +91,12 @@ test.skipIf(command === undefined)('a refused write, expiry, removal from the te
   await one.tabs[0].getByRole('button', { name: 'Dismiss' }).click();
   for (const tab of one.tabs) await tab.getByRole('alert').waitFor({ state: 'detached' });
 
+  // Only its author may delete an item.
+  await one.tabs[0].getByRole('region', { name: 'Team' }).getByRole('button', { name: 'Delete' }).click();
+  await say(one.tabs, 'Only its author or an admin may delete an item.');
+  await show(all, 'Team', ['tea']);
+  await one.tabs[0].getByRole('button', { name: 'Dismiss' }).click();
+
   // The token and the backend's session end while the device is offline.
   one.line.cut();
   const expiredMs = Date.now() + TOKEN_MS + 1_000;
