@@ -1,5 +1,5 @@
 import { HearsayError } from 'hearsay';
-import { refusedActions, withheldWrites } from 'hearsay/accounts';
+import { describeWithheld, refusedActions, type UnsavedRow, withheldWrites } from 'hearsay/accounts';
 import { useCollection, useLive, useQuery, useStatus, useStore } from 'hearsay/react';
 import { useState } from 'react';
 import { call } from './api.ts';
@@ -66,22 +66,25 @@ function List({ title, prefix, user }: { title: string; prefix: string; user: st
 function NotSaved() {
   const store = useStore();
   const [refused, withheld] = [refusedActions(store, [items]), withheldWrites(store)];
-  const notices = [
-    ...useLive(refused).map(({ id, rows, reason }) => ({ id, list: refused, text: rows[0]?.values['text'], reason })),
-    ...useLive(withheld).map(({ id, fields, value }) => {
-      const isText = fields[0] === 'text';
-      return { id, list: withheld, text: value, reason: isText ? 'You have left the team.' : null };
-    }),
-  ];
-  if (notices.length === 0) return null;
+  const [actions, writes] = [useLive(refused), useLive(withheld)];
+  if (actions.length + writes.length === 0) return null;
+  const lineOf = ({ id, values: { text } }: UnsavedRow, reason: string) => (
+    <p key={id}>{`Not saved${typeof text === 'string' ? `: “${text}”` : ''}. ${reason}`}</p>
+  );
+  function dismiss() {
+    for (const { id } of actions) void refused.dismiss(id);
+    for (const { id } of writes) void withheld.dismiss(id);
+  }
   return (
     <div role="alert">
-      {notices.map(({ id, text, reason }) =>
-        reason === null ? null : (
-          <p key={id}>{`Not saved${typeof text === 'string' ? `: “${text}”` : ''}. ${reason}`}</p>
-        ),
-      )}
-      <button onClick={() => notices.forEach(({ id, list }) => void list.dismiss(id))}>Dismiss</button>
+      {actions.map(({ id, rows, reason, missingCount }) => (
+        <div key={id}>
+          {rows.map((row) => lineOf(row, reason))}
+          {missingCount > 0 && <p>{`The contents of ${missingCount} refused changes could not be kept.`}</p>}
+        </div>
+      ))}
+      {describeWithheld(writes, [items]).rows.map((row) => lineOf(row, 'You have left the team.'))}
+      <button onClick={dismiss}>Dismiss</button>
     </div>
   );
 }
