@@ -221,3 +221,19 @@ test('withheld writes are described as rows too', async () => {
     writes: [],
   });
 });
+
+test('a leaf of three members lists each refusal once, and all of them drop its notices', async () => {
+  const members = await openCluster(3, { validate: () => 'No.' });
+  const leaf = await openStore({
+    storage: 'memory',
+    role: 'leaf',
+    join: members.map(({ address }) => address as string),
+  });
+  await leaf.synced();
+  for (let n = 1; n <= 5; n++) {
+    await leaf.counter('votes').add(1);
+    await until(() => leaf.status().leaf?.onlyHere === 0);
+    expect(refusedActions(leaf).get()).toMatchObject([{ batchCount: n, writes: [{ key: 'votes', value: n }] }]);
+  }
+  await until(() => members.every((member) => noticeCount(member) === 0));
+});

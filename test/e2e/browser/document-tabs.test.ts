@@ -11,15 +11,16 @@ import { afterEachTidy, later } from '../../support/stores.ts';
 afterEachTidy();
 
 /** Globals of the page. */
-declare const page: { open: typeof open; provide(key: string): HearsayProvider };
+declare const page: { open: typeof open; provide(key: string): HearsayProvider; refusedText(key: string): string };
 declare let store: Store;
 declare let provider: HearsayProvider;
 
 const APP = `
   import { open } from 'hearsay';
-  import { HearsayProvider } from 'hearsay/yjs';
+  import { HearsayProvider, refusedDocument } from 'hearsay/yjs';
   import { Doc } from 'yjs';
   self.page = { open, provide: (key) => new HearsayProvider(store, key, new Doc()).on('error', () => {}) };
+  self.page.refusedText = (key) => refusedDocument(store, key).getText('text').toJSON();
   self.store = self.provider = null;`;
 
 const command = findBrowser();
@@ -75,4 +76,40 @@ test.skipIf(command === undefined)(
     }
     expect([provide('leader').toJSON(), provide('follower').toJSON()]).toEqual(['abc', 'abc']);
   },
+);
+
+test.skipIf(command === undefined)(
+  'text that a rule has refused is handed back, in both kinds of tab',
+  async () => {
+    const resolveDir = fileURLToPath(new URL('../../..', import.meta.url));
+    const bundle = await build({ stdin: { contents: APP, resolveDir }, bundle: true, write: false, format: 'esm' });
+    const site = await serveSite(undefined, bundle.outputFiles[0]?.text);
+    later(site.close);
+    const listen = { port: 0, cors: [site.origin] };
+    const node = await open({ storage: 'memory', key: generateKey(), alone: true, listen, validate: () => 'Locked.' });
+    later(() => node.close());
+    const browser = new Profile(command as string);
+    later(() => browser.end());
+    await browser.start();
+    const given = { join: [node.address as string], token: await node.createToken({ name: 'writer', mode: 'write' }) };
+    for (const key of ['leader', 'follower']) {
+      const tab = await openTab(browser, site);
+      const outcome = await tab.evaluate(
+        async ({ key: name, ...options }: typeof given & { key: string }) => {
+          store = await page.open(options);
+          provider = page.provide(name);
+          const refused = new Promise((resolve) => provider.once('refused', resolve));
+          provider.doc.getText('text').insert(0, 'one ');
+          const refusal = await refused;
+          provider.doc.getText('text').insert(4, 'two');
+          const code = await provider.saved().catch((error: { code: string }) => error.code);
+          await store.synced();
+          return [refusal, code, page.refusedText(name)];
+        },
+        { ...given, key },
+      );
+      expect(outcome).toEqual([{ reason: 'Locked.' }, 'WriteRefused', 'one two']);
+    }
+  },
+  60_000,
 );
