@@ -306,7 +306,7 @@ export class LinkGate implements Gate {
     const mayWait =
       refusal !== null || this.#judge.mayBeEarly(changed) || changed.some((each) => this.#mayBeCorrection(each));
     const isCrowded = refusal !== null && !this.#judge.mayRefuse(this.#link);
-    if ((mayWait && this.#mustWait(changed)) || isEarly || isCrowded) {
+    if ((mayWait && this.#mustWait(changed)) || isCrowded || isEarly) {
       this.#core.count('rules: postponed');
       return false;
     }
