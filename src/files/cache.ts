@@ -2,8 +2,11 @@
  * The contents that a page has downloaded or uploaded. *Pinned* files stay until the app evicts them. The others share
  * a size limit, and the least recently used go first. Both go when their key is deleted or replaced, or when the
  * token stops covering it.
+ *
+ * A delete frees nothing until a member has judged it, because a refusal brings the file back. Contents that are *kept*
+ * for an undo outlive their key by a day, within a size limit of their own.
  */
-import { descriptionIn, type FileDescription } from '../protocol/files.ts';
+import { descriptionIn, type FileDescription, KEEP_MS } from '../protocol/files.ts';
 import type { Store } from '../store/store.ts';
 import { blockCountOf } from './blocks.ts';
 import type { KeptBlocks } from './download.ts';
@@ -11,6 +14,8 @@ import { blocksNamed, nameOf, type PageDatabase, resultOf, type Tables } from '.
 
 /** A file that was used this recently is not dropped as outdated. Another tab may know of it before this one does. */
 const RECENT_MS = 10_000;
+/** The total size of the contents that are kept for an undo. The newest stay. */
+const KEPT_BYTES_MAX = 256 * 2 ** 20;
 
 interface Cached {
   readonly name: string;
@@ -19,6 +24,8 @@ interface Cached {
   readonly size: number;
   readonly isPinned: boolean;
   readonly usedMs: number;
+  /** When an undo history last asked to keep the contents. */
+  readonly keptMs?: number;
 }
 
 /** Adds a file's entry, or marks it as just used. */
@@ -27,7 +34,13 @@ export async function noteUse(tables: Tables, key: string, description: FileDesc
   const name = nameOf(key, file);
   const before = await resultOf<Cached | undefined>(tables.cached.get(name));
   const isPinned = pins || before?.isPinned === true;
-  tables.cached.put({ name, key, file, size, isPinned, usedMs: Date.now() } satisfies Cached);
+  tables.cached.put({ ...before, name, key, file, size, isPinned, usedMs: Date.now() } satisfies Cached);
+}
+
+export async function hasAllBlocks({ blocks }: Tables, key: string, { file, size }: FileDescription): Promise<boolean> {
+  return (
+    size === 0 || (await resultOf<number>(blocks.count(blocksNamed(nameOf(key, file))))) === blockCountOf(size) + 1
+  );
 }
 
 export class Cache {
@@ -67,10 +80,18 @@ export class Cache {
   }
 
   /** Whether the whole file can be read without a member. */
-  async has(key: string, { file, size }: FileDescription): Promise<boolean> {
-    const range = blocksNamed(nameOf(key, file));
-    const count = await this.#database.run('read', ({ blocks }) => resultOf<number>(blocks.count(range)));
-    return size === 0 || count === blockCountOf(size) + 1;
+  has(key: string, description: FileDescription): Promise<boolean> {
+    return this.#database.run('read', (tables) => hasAllBlocks(tables, key, description));
+  }
+
+  /** Keeps the contents of a deleted or replaced file, if this browser has them. */
+  keep(key: string, description: FileDescription): Promise<void> {
+    return this.#database.run('write', async (tables) => {
+      if (!(await hasAllBlocks(tables, key, description))) return;
+      await noteUse(tables, key, description, false);
+      const entry = await resultOf<Cached>(tables.cached.get(nameOf(key, description.file)));
+      tables.cached.put({ ...entry, keptMs: entry.usedMs } satisfies Cached);
+    });
   }
 
   /** Drops all versions under `key`, pinned or not. */
@@ -95,13 +116,16 @@ export class Cache {
   /** Drops outdated files, and then the least recently used until the rest fits the limit. */
   trim(): Promise<void> {
     return this.#drop((all, uploading) => {
-      let bytes = 0;
+      const isJudged = !this.#store.status().leaf?.onlyHere;
+      let [bytes, keptBytes] = [0, 0];
       return all
         .sort((a, b) => b.usedMs - a.usedMs)
-        .filter(({ name, key, file, size, isPinned, usedMs }) => {
+        .filter(({ name, key, file, size, isPinned, usedMs, keptMs = 0 }) => {
           if (uploading.has(name)) return false;
           const isOutdated = descriptionIn(this.#store.register(key).get())?.file !== file;
-          if (isOutdated && Math.abs(Date.now() - usedMs) > RECENT_MS) return true;
+          if (isOutdated && Math.abs(Date.now() - keptMs) < KEEP_MS && (keptBytes += size) <= KEPT_BYTES_MAX)
+            return false;
+          if (isOutdated && isJudged && Math.abs(Date.now() - usedMs) > RECENT_MS) return true;
           return !isPinned && (bytes += size) > this.bytesMax;
         });
     });

@@ -8,6 +8,7 @@
 import { HearsayError, overLimit } from '../../crdts/error.ts';
 import { type Live, reportErrors } from '../live/live.ts';
 import { hostOf, sourceOf } from '../live/source.ts';
+import { keepFiles } from '../live/undo-files.ts';
 import { unrecorded } from '../live/unrecorded.ts';
 import { WeakCache } from '../live/weak-cache.ts';
 import { check, checkNames } from '../node/checks.ts';
@@ -20,6 +21,7 @@ import { blocksOf } from './download.ts';
 import { type FileInfo, infoOf, listOf, liveList } from './listing.ts';
 import { Members, type Wait } from './members.ts';
 import { PageFiles } from './page-files.ts';
+import { Restorer } from './restorer.ts';
 import { abandon, described, hashListOf, idOf, upload } from './upload.ts';
 
 /** As long as a quorum waits. It covers a page that has just started to connect. */
@@ -74,6 +76,9 @@ export class Files {
   readonly #members: Members;
   readonly #hasher: Hasher;
   readonly #page: PageFiles | undefined;
+  readonly #restorer: Restorer;
+  /** Reports a change to the undo histories. */
+  readonly #changed: ReturnType<typeof keepFiles>;
   readonly #lists = new WeakCache<Live<readonly FileInfo[]>>();
   readonly #closed = new AbortController();
   /** One for each running call. They abort when the store closes. */
@@ -98,6 +103,10 @@ export class Files {
     if (/^clos/.test(store.status().state)) close();
     else if (typeof name === 'string')
       this.#page = new PageFiles({ name, tab: randomId(), store, members, hasher, closed });
+    const listed = (key: string): FileDescription | undefined => descriptionIn(this.#infoOf(key));
+    const nextMs = (key: string): number => this.#nextMs(key);
+    this.#restorer = new Restorer({ store, members, page: this.#page, closed, listed, nextMs });
+    this.#changed = keepFiles(sourceOf(store), this.#restorer);
   }
 
   /** Internal: use `filesOf`. */
@@ -121,23 +130,29 @@ export class Files {
   async put(key: string, contents: Blob | ArrayBuffer | ArrayBufferView, options: PutOptions = {}): Promise<FileInfo> {
     const { name: givenName, type: givenType, ...transfer } = options;
     const blob = blobOf(contents);
-    const register = this.#store.register(key);
+    const storedMs = this.#nextMs(key);
     const name = givenName ?? (blob as Partial<File>).name ?? key.slice(key.lastIndexOf('/') + 1);
     const type = givenType ?? blob.type;
     for (const [option, label] of Object.entries({ name, type }))
       check(option, label, isLabel(label) && !/\p{Cs}/u.test(label), `text of at most ${LABEL_CHARS_MAX} characters`);
-    const earlier = [descriptionIn(register.get()), this.#page?.uploader.shown.get(key)?.description];
-    const ownMs = (this.#storedMs = Math.max(Date.now(), this.#storedMs + 1));
-    const storedMs = Math.max(ownMs, ...earlier.map((each) => (each?.storedMs ?? 0) + 1));
     const draft = { file: randomId(), name, type, size: blob.size, hash: '', storedMs };
     return this.#call(transfer, async (wait, report) => {
       await this.#checkWritable(key, draft.file);
       const progressed = (bytes: number): void => report({ bytes, size: blob.size });
-      if (this.#page === undefined)
-        return { key, ...(await this.#putOnMember(key, blob, draft, wait, progressed)), upload: null };
-      const description = await this.#page.put(key, blob, draft, wait.signal, progressed);
-      return { key, ...description, upload: { bytes: 0, error: null } };
+      const page = this.#page;
+      const before = this.#restorer.current(key);
+      const description = await (page === undefined
+        ? this.#putOnMember(key, blob, draft, wait, progressed)
+        : page.put(key, blob, draft, wait.signal, progressed));
+      this.#changed(key, before, description);
+      return { key, ...description, upload: page === undefined ? null : { bytes: 0, error: null } };
     });
+  }
+
+  #nextMs(key: string): number {
+    const earlier = [descriptionIn(this.#store.register(key).get()), this.#page?.uploader.shown.get(key)?.description];
+    const ownMs = (this.#storedMs = Math.max(Date.now(), this.#storedMs + 1));
+    return Math.max(ownMs, ...earlier.map((each) => (each?.storedMs ?? 0) + 1));
   }
 
   /** Deletes a field that does not exist. That changes nothing, but fails as any write to the key would. */
@@ -185,22 +200,27 @@ export class Files {
    * cancelled even if the key may not be written.
    */
   async delete(key: string): Promise<void> {
-    const remove = async (): Promise<unknown> =>
-      unrecorded(sourceOf(this.#store), () => this.#store.register(key).delete());
+    const store = this.#store;
+    let cancelled: Promise<void> | undefined;
     try {
-      await remove();
+      const before = this.#restorer.current(key);
+      const write = store.batch(() => {
+        void store.register(key).delete();
+        this.#changed(key, before, undefined);
+      });
+      cancelled = this.#restorer.restore(key, undefined);
+      cancelled.catch(() => {});
+      await write;
     } catch (error) {
       // Not by its class: in a page, the store comes from another bundle.
       const { code } = error as HearsayError;
       if (code !== 'NotPermitted' && code !== 'OutsideInterests') throw error;
       await this.#reload();
       if (this.#page?.uploader.shown.has(key) !== true) throw error;
-      return this.#page.delete(key);
+      return void (await this.#page.delete(key));
     }
-    if (this.#page === undefined) return;
-    await this.#page.delete(key);
-    // An upload may have finished in the meantime.
-    await remove();
+    // Outside a page, only a member can stop a file that an undo is bringing back.
+    if (this.#page !== undefined) await cancelled;
   }
 
   // ---------------------------------------------------------------- listing

@@ -4,6 +4,7 @@
  */
 import { HearsayError, hasCode } from '../../crdts/error.ts';
 import { unhex } from '../protocol/terms.ts';
+import type { FileAnswer } from '../protocol/files.ts';
 import type { AskMember, FileAccess } from '../store/file-access.ts';
 import type { Store } from '../store/store.ts';
 import { Channel } from './channel.ts';
@@ -85,6 +86,20 @@ export class Members {
     }
   }
 
+  /** Like `attempt`, for a request that needs contents. Throws `gone` once the connected members have been asked. */
+  async find(key: string, wait: Wait, work: (ask: AskMember) => Promise<FileAnswer>): Promise<void> {
+    let isMissing = false;
+    try {
+      await this.attempt(key, { ...wait, isOutdated: () => isMissing }, async (ask) => {
+        if ((await work(ask)).isGone !== true) return;
+        isMissing = true;
+        throw gone(key);
+      });
+    } catch (error) {
+      throw isMissing && hasCode(error, ['FileUnavailable']) ? gone(key) : error;
+    }
+  }
+
   /** Whether another member, or the same one later, may succeed. */
   #mayPass(error: unknown): error is HearsayError {
     if (hasCode(error, ['FileUnavailable', 'Overloaded', 'RecordDamaged'])) return true;
@@ -127,6 +142,14 @@ export class Members {
     for (const channel of this.#channels.values()) channel.close(reason);
   }
 }
+
+export const gone = (key: string): HearsayError =>
+  new HearsayError('FileUnavailable', `Cannot bring back ${JSON.stringify(key)}. Its contents have been freed.`, {
+    key,
+    isGone: true,
+  });
+
+export const isGone = (error: unknown): boolean => error instanceof HearsayError && error.facts['isGone'] === true;
 
 function finalError(key: string, failure: HearsayError): HearsayError {
   if (failure.code === 'FileCorrupt') return failure;

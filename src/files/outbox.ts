@@ -7,12 +7,13 @@
  * An entry is `storing` while its blocks are written, and no tab shows it. One transaction then makes it `waiting` and
  * removes the earlier uploads to its key. It is `committed` from the member's answer until the description has arrived.
  * A `deleted` entry remains because a member may have committed the file without this page knowing.
+ * An undo adds a `waiting` entry for an earlier file, with whatever blocks the cache has of it (restorer.ts).
  *
  * This file holds the transactions. uploader.ts decides when to upload.
  */
 import { HearsayError } from '../../crdts/error.ts';
 import { CANCELLED_IDS_MAX, type FileDescription } from '../protocol/files.ts';
-import { noteUse } from './cache.ts';
+import { hasAllBlocks, noteUse } from './cache.ts';
 import { blocksNamed, HASH_LIST, nameOf, type PageDatabase, resultOf, type Tables } from './page-database.ts';
 
 /** A tab that has not renewed its claim on an upload for this long is taken to be closed. */
@@ -34,6 +35,8 @@ export interface Upload {
   readonly state: 'storing' | 'waiting' | 'committed' | 'deleted';
   /** The ids of the uploads that this one has replaced. A delete must cover them too. */
   readonly replaced: readonly string[];
+  /** An undo brings this file back, so members may still have its contents. */
+  readonly isRestored?: true;
   /** The tab that works on the entry, and when it last said so. A claim only avoids duplicate work. */
   readonly tab: string;
   readonly claimedMs: number;
@@ -64,23 +67,22 @@ export class Outbox {
     throw new HearsayError('FileCorrupt', "A part of the file is missing from the browser's storage.");
   }
 
+  hasContents(key: string, description: FileDescription): Promise<boolean> {
+    return this.#database.run('read', (tables) => hasAllBlocks(tables, key, description));
+  }
+
   // ---------------------------------------------------------------- storing
 
   async begin(key: string, description: FileDescription): Promise<string> {
+    const upload = this.#newEntry(key, description);
+    await this.#database.run('write', ({ uploads }) => uploads.put(upload));
+    return upload.name;
+  }
+
+  #newEntry(key: string, description: FileDescription): Upload {
     const name = nameOf(key, description.file);
     const claim = { tab: this.#tab, claimedMs: Date.now() };
-    const upload: Upload = {
-      name,
-      key,
-      description,
-      state: 'storing',
-      replaced: [],
-      ...claim,
-      sentBytes: 0,
-      error: null,
-    };
-    await this.#database.run('write', ({ uploads }) => uploads.put(upload));
-    return name;
+    return { name, key, description, state: 'storing', replaced: [], ...claim, sentBytes: 0, error: null };
   }
 
   /** Each block is written durably, because a browser may not sync earlier transactions along with the last one. */
@@ -91,21 +93,28 @@ export class Outbox {
     });
   }
 
-  /** Makes the file visible. Of all uploads to one key, only the latest stays. */
+  /** Makes the file visible. */
   finish(name: string, description: FileDescription, hashes: Uint8Array): Promise<void> {
     return this.#database.run('durable', async (tables) => {
       const upload = await storingIn(tables, name);
-      const others = (await allIn(tables)).filter((other) => other.key === upload.key && isShown(other));
-      if (others.some((other) => other.description.storedMs > description.storedMs)) return remove(tables, name);
-      for (const other of others) remove(tables, other.name);
-      const replaced = others.flatMap(idsOf).slice(0, CANCELLED_IDS_MAX - 1);
       tables.blocks.put(hashes, [name, HASH_LIST]);
-      tables.uploads.put({ ...upload, description, state: 'waiting', replaced, claimedMs: 0 } satisfies Upload);
+      await enqueue(tables, { ...upload, description });
     });
   }
 
-  discard(name: string): Promise<void> {
-    return this.#database.run('write', (tables) => remove(tables, name));
+  /** Makes an earlier file visible again. */
+  restore(key: string, description: FileDescription): Promise<void> {
+    return this.#database.run('durable', (tables) =>
+      enqueue(tables, { ...this.#newEntry(key, description), isRestored: true }),
+    );
+  }
+
+  /** With `known`, leaves an entry that has changed since. */
+  discard(name: string, known?: Upload): Promise<void> {
+    return this.#database.run('write', async (tables) => {
+      const upload = await entryIn(tables, name);
+      if (upload !== undefined && isUnchanged(upload, known ?? upload)) await remove(tables, name);
+    });
   }
 
   /** Frees what closed tabs were storing. */
@@ -113,17 +122,21 @@ export class Outbox {
     return this.#database.run('write', async (tables) => {
       for (const { name, state, tab, claimedMs } of await allIn(tables))
         if (state === 'storing' && tab !== this.#tab && Math.abs(Date.now() - claimedMs) > STORING_MS)
-          remove(tables, name);
+          await remove(tables, name);
     });
   }
 
-  delete(key: string): Promise<void> {
+  /** Returns the ids of the files that a member may have committed. */
+  delete(key: string): Promise<string[]> {
     return this.#database.run('durable', async (tables) => {
-      for (const upload of await allIn(tables)) {
-        if (upload.key !== key || !isShown(upload)) continue;
-        tables.blocks.delete(blocksNamed(upload.name));
+      const deleted = (await allIn(tables)).filter((upload) => upload.key === key && isShown(upload));
+      for (const upload of deleted) {
+        // A rule may refuse the delete of a file that members have.
+        if (upload.state === 'committed') await noteUse(tables, key, upload.description, false);
+        await freeUnlessCached(tables, upload.name);
         tables.uploads.put({ ...upload, state: 'deleted', error: null } satisfies Upload);
       }
+      return deleted.flatMap(idsOf);
     });
   }
 
@@ -144,10 +157,10 @@ export class Outbox {
     });
   }
 
-  committed(name: string): Promise<void> {
+  committed(sent: Upload): Promise<void> {
     return this.#database.run('write', async (tables) => {
-      const upload = await entryIn(tables, name);
-      if (upload?.state !== 'waiting') return;
+      const upload = await entryIn(tables, sent.name);
+      if (upload === undefined || !isUnchanged(upload, sent)) return;
       const sentBytes = upload.description.size;
       tables.uploads.put({ ...upload, state: 'committed', sentBytes, error: null } satisfies Upload);
     });
@@ -177,8 +190,27 @@ async function storingIn(tables: Tables, name: string): Promise<Upload> {
   throw new HearsayError('StorageFailed', 'The file was discarded while it was being stored. Store it again.');
 }
 
-function remove({ uploads, cached, blocks }: Tables, name: string): void {
-  uploads.delete(name);
-  cached.delete(name);
-  blocks.delete(blocksNamed(name));
+const isUnchanged = (a: Upload, b: Upload): boolean =>
+  a.state === b.state && a.description.storedMs === b.description.storedMs;
+
+/** Of all uploads to one key, only the latest stays. The others move to the cache, where an undo can keep them. */
+async function enqueue(tables: Tables, upload: Upload): Promise<void> {
+  const { name, key, description } = upload;
+  const others = (await allIn(tables)).filter((other) => other.key === key && other.name !== name && isShown(other));
+  if (others.some((other) => other.description.storedMs > description.storedMs)) return remove(tables, name);
+  for (const other of others) {
+    tables.uploads.delete(other.name);
+    await noteUse(tables, key, other.description, false);
+  }
+  const replaced = [...new Set(others.flatMap(idsOf))].slice(0, CANCELLED_IDS_MAX - 1);
+  tables.uploads.put({ ...upload, state: 'waiting', replaced, claimedMs: 0 } satisfies Upload);
+}
+
+function remove(tables: Tables, name: string): Promise<void> {
+  tables.uploads.delete(name);
+  return freeUnlessCached(tables, name);
+}
+
+async function freeUnlessCached({ cached, blocks }: Tables, name: string): Promise<void> {
+  if ((await resultOf<number>(cached.count(name))) === 0) blocks.delete(blocksNamed(name));
 }

@@ -84,9 +84,19 @@ export class PageFiles {
     return description;
   }
 
-  async delete(key: string): Promise<void> {
-    await this.#outbox.delete(key);
-    await Promise.all([this.uploader.changed(), this.cache.evict(key)]);
+  /** Cancels the upload to `key`. Returns the ids of the files that it may have stored. */
+  async delete(key: string): Promise<string[]> {
+    const shown = this.uploader.shown.get(key);
+    const files = await this.#outbox.delete(key);
+    await this.uploader.changed();
+    this.tidySoon();
+    return shown === undefined ? files : [shown.description.file, ...files];
+  }
+
+  /** Lists an earlier file again, and queues it like an upload. */
+  async restore(key: string, description: FileDescription): Promise<void> {
+    await this.#outbox.restore(key, description);
+    await this.uploader.changed();
   }
 
   async #dropUnreadable(): Promise<void> {

@@ -19,6 +19,8 @@ const LOOK_MS = 10;
 const LOOKS_PER_REQUEST = 20;
 /** The description never arrives if the leaf has stopped holding its key. */
 const DESCRIPTION_WAIT_MS = 30_000;
+/** How long a file that comes back waits for the writes before it. */
+const EARLIER_WRITES_MS = 5_000;
 
 export interface Outgoing {
   readonly key: string;
@@ -64,6 +66,21 @@ export function upload(members: Members, outgoing: Outgoing, wait: Wait, sent: (
     }
     while (writes.length > 0) await awaitOldest();
     await ask({ ...id, type: 'commit', description });
+  });
+}
+
+/** Makes a member describe contents that it still has. Throws like `Members.find`. */
+export function restoreOnMember(
+  store: Store,
+  members: Members,
+  key: string,
+  description: FileDescription,
+  wait: Wait,
+): Promise<void> {
+  return members.find(key, wait, async (ask) => {
+    // Earlier writes may make room in the quota, or create what a rule looks for.
+    if (store.status().leaf) await store.synced({ timeoutMs: EARLIER_WRITES_MS, signal: wait.signal }).catch(() => {});
+    return ask({ ...idOf(key, description), type: 'restore', description });
   });
 }
 

@@ -7,10 +7,10 @@
 import { HearsayError, hasCode } from '../../crdts/error.ts';
 import { share } from '../live/sharing.ts';
 import type { Store } from '../store/store.ts';
-import type { Members } from './members.ts';
+import { isGone, type Members, type Wait } from './members.ts';
 import { idsOf, isShown, type Outbox, type Upload } from './outbox.ts';
 import { HASH_LIST } from './page-database.ts';
-import { abandon, described, idOf, upload } from './upload.ts';
+import { abandon, described, idOf, restoreOnMember, upload } from './upload.ts';
 import { unlessAborted } from './waiting.ts';
 
 /** While the outbox is not empty: how often a tab looks for work, renews its claims and reports progress to other tabs. */
@@ -171,7 +171,7 @@ export class Uploader {
   }
 
   async #carryOut(entry: Upload, running: Running): Promise<void> {
-    const { store, outbox, members, closed, uploaded } = this.#parts;
+    const { store, outbox, members, uploaded } = this.#parts;
     const { name, key, description, state } = entry;
     const id = idOf(key, description);
     const wait = { timeoutMs: ATTEMPT_MS, signal: running.controller.signal };
@@ -182,22 +182,40 @@ export class Uploader {
         // The entry has no contents, and would make `destroy` refuse for good.
         if (!hasCode(error, ['NotPermitted', 'WriteRefused'])) throw error;
       }
-      return outbox.discard(name);
+      return outbox.discard(name, entry);
     }
     if (state === 'waiting') {
-      const blockAt = (index: number): Promise<Uint8Array> => outbox.blockAt(name, index);
-      try {
-        const outgoing = { key, description, hashes: await blockAt(HASH_LIST), blockAt };
-        await upload(members, outgoing, wait, (bytes) => this.#progressed(running, bytes, description.size));
-      } catch (error) {
-        if (wait.signal.aborted) abandon(members, id, closed);
-        throw error;
-      }
-      await outbox.committed(name);
+      if (!(await this.#send(entry, running, wait))) return outbox.discard(name, entry);
+      await outbox.committed(entry);
     }
     await described(store, members, id, wait);
     await outbox.done(name);
     uploaded();
+  }
+
+  /** Returns false if the file was to come back, but neither a member nor this browser has its contents. */
+  async #send({ name, key, description, isRestored }: Upload, running: Running, wait: Wait): Promise<boolean> {
+    const { store, outbox, members, closed } = this.#parts;
+    if (isRestored) {
+      try {
+        await restoreOnMember(store, members, key, description, wait);
+        return true;
+      } catch (error) {
+        if (!isGone(error)) throw error;
+        if (!(await outbox.hasContents(key, description))) return false;
+      }
+    }
+    const blockAt = (index: number): Promise<Uint8Array> => outbox.blockAt(name, index);
+    try {
+      const hashes = description.size === 0 ? new Uint8Array(0) : await blockAt(HASH_LIST);
+      await upload(members, { key, description, hashes, blockAt }, wait, (bytes) =>
+        this.#progressed(running, bytes, description.size),
+      );
+    } catch (error) {
+      if (wait.signal.aborted) abandon(members, idOf(key, description), closed);
+      throw error;
+    }
+    return true;
   }
 
   /** Notifies once per hundredth of the file. */

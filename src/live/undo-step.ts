@@ -7,19 +7,22 @@
  *     the step edited a unit that has been deleted since        the unit stays deleted
  *     the step created a unit that others have changed since    the unit stays as it is
  *     the step deleted a row                                    the row returns whole, unless it exists again
+ *
+ * The description of a file is no value to a step. It reads as absent, and undo-files.ts brings the file back.
  */
 import { isPresent, removalOf } from '../../crdts/host.ts';
 import { AT, ITEM, TO } from '../../crdts/list-fields.ts';
 import { endOfName, endOfPrefix, fieldPrefix, nameAt, type Path, typed, typeOf } from '../../crdts/path.ts';
 import { isPosition } from '../../crdts/positions.ts';
-import { type Entry, expiryOf, liveEntries } from '../../crdts/record.ts';
+import { type Entry, liveEntries } from '../../crdts/record.ts';
 import type { Edit } from '../../crdts/records.ts';
 import { addToCounter, counterValue } from '../../crdts/types/counter.ts';
-import { byPrecedence, decodeValue, overwrite, registerValue } from '../../crdts/types/register.ts';
+import { decodeValue, overwrite, registerValue } from '../../crdts/types/register.ts';
 import { turnOn } from '../../crdts/types/toggle.ts';
 import { rowAt } from './row-keys.ts';
 import { hostOf, type Source } from './source.ts';
-import { copyOf, isSameBody, type Trace } from './undo-trace.ts';
+import { type FileChange } from './undo-files.ts';
+import { type Change, isSame, type Trace, unexpired, valueIn, visible, winnerOf } from './undo-trace.ts';
 
 const registerIn = (map: Path, name: string): Path => typed(fieldPrefix(map, name), 'register');
 const mapIn = (map: Path, name: string): Path => typed(fieldPrefix(map, name), 'map');
@@ -29,23 +32,12 @@ const EDITED = typed(fieldPrefix('', '~edited'), 'flag');
 
 /** The approximate memory of a change and its trace, without the path and the values. */
 const CHANGE_BYTES = 300;
-
-export interface Change {
-  readonly path: Path;
-  readonly trace: Trace;
-  /** The number of the write within its trace, from 1. */
-  readonly number: number;
-  /** The visible entry before the write, or undefined if the record was absent. */
-  readonly before: Entry | undefined;
-  /** For a counter: the amount by which the write changed it. */
-  readonly amount: bigint;
-  /** For a register: true if the write replaced one value with another, as typing does. */
-  readonly isTyping: boolean;
-}
+/** The approximate memory of a key and two descriptions. */
+const FILE_CHANGE_BYTES = 1_000;
 
 interface Unit {
   readonly isRow: boolean;
-  readonly existedBefore: boolean;
+  existedBefore: boolean;
   readonly existedAfter: boolean;
   /** For a list item: the register that holds its position once it is moved, and its value after the step. */
   readonly move: { readonly path: Path; readonly value: Entry | undefined } | undefined;
@@ -60,16 +52,20 @@ export interface Written {
   readonly after: readonly Entry[];
 }
 
-/** Returns the entry that determines the record's value, or undefined if the record is absent. */
-function visible(path: Path, entries: readonly Entry[], nowMs: number): Entry | undefined {
-  const winner = isPresent(path, entries, nowMs) ? liveEntries(entries, nowMs).toSorted(byPrecedence)[0] : undefined;
-  return winner && copyOf({ ...winner, expires: expiryOf(entries) });
-}
-
-const isSame = (a: Entry | undefined, b: Entry | undefined): boolean =>
-  a === undefined || b === undefined ? a === b : a.expires === b.expires && isSameBody(a, b);
-
 const isCounter = (path: Path): boolean => typeOf(path) === 'counter';
+
+/** Whether the record differs between the two entries of a change. */
+const differs = ({ path, before, amount }: Change, after: Entry | undefined): boolean =>
+  isCounter(path) ? amount !== 0n || !before !== !after : !isSame(before, after);
+
+const isEffective = (change: Change): boolean => differs(change, change.final);
+
+const bytesOf = (changes: readonly Change[]): number =>
+  changes.reduce(
+    (sum, { path, replaced, after }) =>
+      sum + CHANGE_BYTES + path.length + (replaced?.body.length ?? 0) + (after?.body.length ?? 0),
+    0,
+  );
 
 const isBoolean = ({ body }: Entry): boolean => body.length === 1 && typeof decodeValue(body) === 'boolean';
 
@@ -91,44 +87,104 @@ function moveAt(path: Path): { readonly list: Path; readonly kind: string; reado
 }
 
 export class Step {
+  /** Includes the writes of an equal value. They become changes if the value that they repeat is refused. */
   readonly changes: Change[] = [];
+  readonly files: readonly FileChange[];
   /** The approximate memory of the step. */
-  byteCount = 0;
+  readonly byteCount: number;
   readonly #source: Source;
   /** By path prefix. An enclosing unit comes before those inside it. */
   readonly #units = new Map<Path, Unit>();
 
-  /** Call right after the write. Records that the write left as they were are omitted. */
-  constructor(source: Source, records: readonly Written[], nowMs: number) {
+  /** Call right after the write. */
+  constructor(source: Source, records: readonly Written[], files: readonly FileChange[], nowMs: number) {
     this.#source = source;
+    this.files = files;
     const earlier = new Map(records.map(({ path, before }) => [path, before]));
     for (const { path, trace, before, after } of records) {
       const units = this.#unitsOf(path, earlier, nowMs);
       // The leftovers of a deleted row are never restored, whether the write removed them or reused the row's id.
       if (units.some(({ isRow, existedBefore, existedAfter }) => isRow && !existedBefore && !existedAfter)) continue;
       const was = units.some(({ existedBefore, existedAfter }) => !existedBefore && existedAfter) ? [] : before;
-      const [from, to] = [visible(path, was, nowMs), visible(path, after, nowMs)];
-      const amount = isCounter(path) ? counterValue(after) - counterValue(was) : 0n;
-      if (isCounter(path) ? amount === 0n && !from === !to : isSame(from, to)) continue;
-      const isTyping = typeOf(path) === 'register' && from !== undefined && to !== undefined && !isBoolean(to);
-      const change = { path, trace, number: trace.writeCount, before: from, amount, isTyping };
+      const [from, to] = [valueIn(path, was, nowMs), valueIn(path, after, nowMs)];
+      const change: Change = {
+        path,
+        trace,
+        number: trace.writeCount,
+        atMs: nowMs,
+        replaced: from ?? winnerOf(before, nowMs),
+        seen: from,
+        before: from,
+        after: to,
+        final: to,
+        amount: isCounter(path) ? counterValue(after) - counterValue(was) : 0n,
+        isTyping: typeOf(path) === 'register' && from !== undefined && to !== undefined && !isBoolean(to),
+        isRefused: false,
+      };
       this.changes.push(change);
       for (const { changes } of units) changes.push(change);
-      this.byteCount += CHANGE_BYTES + path.length + (from?.body.length ?? 0) + (to?.body.length ?? 0);
     }
+    this.byteCount = bytesOf(this.changes) + files.length * FILE_CHANGE_BYTES;
   }
 
-  /** The number of operations that reverting the step takes. */
-  get operationCount(): number {
-    return this.changes.length + [...this.#units.values()].filter(({ isRow }) => isRow).length;
+  /** True if there is nothing to revert. */
+  get isEmpty(): boolean {
+    return this.files.length === 0 && !this.changes.some(isEffective);
+  }
+
+  /** Whether reverting the step fits a batch with these limits. */
+  fits(operationsMax: number, bytesMax: number): boolean {
+    const changes = this.changes.filter(isEffective);
+    const rowCount = [...this.#units.values()].filter(({ isRow }) => isRow).length;
+    return changes.length + this.files.length + rowCount <= operationsMax && bytesOf(changes) <= bytesMax;
   }
 
   /** Returns true if `next` only types on in the registers that this step has changed. */
   isContinuedBy(next: Step): boolean {
-    const traces = new Set(this.changes.map(({ trace }) => trace));
+    const traces = new Set(this.changes.filter((each) => differs(each, each.after)).map(({ trace }) => trace));
+    const typed = next.changes.filter(isEffective);
     return (
-      next.changes.length === traces.size && next.changes.every(({ trace, isTyping }) => isTyping && traces.has(trace))
+      this.files.length + next.files.length === 0 &&
+      typed.length === traces.size &&
+      typed.every(({ trace, isTyping }) => isTyping && traces.has(trace))
     );
+  }
+
+  /** Makes this step end where `last` does. With `isSettled`, no refusal will take that back. */
+  extendTo(last: Step, isSettled = false): void {
+    const ends = new Map(last.changes.map(({ trace, after }) => [trace, after]));
+    for (const change of this.changes) {
+      if (ends.has(change.trace)) change[isSettled ? 'after' : 'final'] = ends.get(change.trace);
+    }
+  }
+
+  /**
+   * This step has reverted `earlier`, perhaps before a refusal was known. Returns the edits that make up the difference
+   * to what it would do now, and takes them as written. With `isSurplus`, it would do nothing to counters.
+   */
+  repairs(earlier: Step, isSurplus: boolean, nowMs: number): Edit[] {
+    const host = hostOf(this.#source.store);
+    const own = new Map(this.changes.map((change) => [change.trace, change]));
+    const edits: Edit[] = [];
+    for (const change of earlier.changes) {
+      const { path, trace, seen, before } = change;
+      const inverse = own.get(trace);
+      const isIntact = (): boolean => trace.check(host.entries(path), nowMs);
+      if (isCounter(path)) {
+        if (inverse === undefined) continue;
+        const excess = inverse.amount + (isSurplus ? 0n : change.amount);
+        inverse.amount -= excess;
+        if (excess !== 0n && !trace.discount(inverse, excess) && isIntact()) edits.push(...additions(path, -excess));
+      } else if (!isSame(before, seen) && isSame((inverse ?? change).after, seen)) {
+        // The step has brought back a refused value, or has left one in place.
+        const [next] = trace.after(inverse ?? change);
+        if (inverse !== undefined) inverse.after = inverse.final = before;
+        if (next !== undefined) next.before = isSame(next.before, seen) ? before : next.before;
+        else if (isIntact() && isSame(valueIn(path, host.entries(path), nowMs), seen))
+          edits.push(before === undefined ? removalOf(path) : overwrite(path, before.body, before.expires));
+      }
+    }
+    return edits;
   }
 
   #unitsOf(path: Path, earlier: ReadonlyMap<Path, readonly Entry[]>, nowMs: number): Unit[] {
@@ -165,10 +221,11 @@ export class Step {
   edits(nowMs: number): Edit[] {
     const host = hostOf(this.#source.store);
     const plan: Plan = new Map();
-    for (const change of this.changes) {
-      const entries = host.entries(change.path);
-      if (change.trace.check(entries, nowMs) && change.number > change.trace.voidCount)
-        plan.set(change.path, reverted(change, entries, nowMs));
+    for (const change of this.changes.filter(isEffective)) {
+      const { path, trace, number } = change;
+      const entries = host.entries(path);
+      if (trace.check(entries, nowMs) && number > trace.voidCount && trace.isAt(change, nowMs))
+        plan.set(path, reverted(change, entries, nowMs));
     }
     for (const [prefix, unit] of this.#units) {
       if (!this.#planUnit(prefix, unit, plan, nowMs)) for (const { path } of unit.changes) plan.delete(path);
@@ -188,18 +245,21 @@ export class Step {
   /** Adjusts the plan for one unit. Returns false if the unit must be left alone. */
   #planUnit(prefix: Path, unit: Unit, plan: Plan, nowMs: number): boolean {
     const exists = this.#exists(prefix, unit.isRow, nowMs);
+    // An insert is an edit if the delete before it was refused.
+    unit.existedBefore ||= unit.changes.some(({ path, before }) => path === prefix + ID && before !== undefined);
     if (unit.existedAfter) return exists && (unit.existedBefore || this.#planRemoval(prefix, unit, plan, nowMs));
     if (!unit.isRow) return true;
     if (exists || !plan.has(prefix + ID)) return false;
     const host = hostOf(this.#source.store);
-    for (const change of unit.changes) plan.set(change.path, restored(change, host.entries(change.path), nowMs));
+    for (const change of unit.changes.filter(isEffective))
+      plan.set(change.path, restored(change, host.entries(change.path), nowMs));
     return true;
   }
 
   /** Plans to remove a unit that the step created. Returns false if others have changed it. */
   #planRemoval(prefix: Path, { changes, move }: Unit, plan: Plan, nowMs: number): boolean {
     const host = hostOf(this.#source.store);
-    if (changes.some(({ path }) => !plan.has(path))) return false;
+    if (changes.some((change) => isEffective(change) && !plan.has(change.path))) return false;
     if (move !== undefined && !isSame(move.value, this.#stored(move.path, nowMs))) return false;
     const removed: Path[] = [];
     for (const [path, entries] of host.scan(prefix, endOfPrefix(prefix))) {
@@ -273,7 +333,7 @@ function reverted({ path, trace, before, amount }: Change, entries: readonly Ent
   }
   // Taking back a write uncovers those that were concurrent with it.
   const concurrent = trace.concurrent(entries, nowMs);
-  const value = concurrent.length > 0 ? visible(path, concurrent, nowMs) : before && liveEntries([before], nowMs).at(0);
+  const value = concurrent.length > 0 ? visible(path, concurrent, nowMs) : unexpired(before, nowMs);
   if (isSame(value, visible(path, entries, nowMs))) return { value, edits: [] };
   return { value, edits: [value === undefined ? removalOf(path) : overwrite(path, value.body, value.expires)] };
 }

@@ -2,24 +2,31 @@
  * Undo and redo of the changes that this tab or process has made. An undo is a new write, which syncs like any other.
  * It reverts only what nobody else has changed since (undo-step.ts).
  *
- * A write or batch is one step. Undoing a step is a write too, and that write is the step which redo reverts.
+ * A write or batch is one step. Undoing a step is a write too, and that write is the step which redo reverts. A step
+ * that a member refuses leaves the history (undo-stacks.ts). Files have steps too (undo-files.ts).
  *
  * The history is in memory and ends with the page. Documents are not recorded, because they have their own undo.
  */
+import type { Clock } from '../../crdts/clock.ts';
 import { documentsAt } from '../../crdts/chunk-path.ts';
+import type { Dot } from '../../crdts/dot.ts';
 import { HearsayError } from '../../crdts/error.ts';
 import { keysPrefix, type Path } from '../../crdts/path.ts';
 import type { Entry } from '../../crdts/record.ts';
 import { check, checkNames, isCount } from '../node/checks.ts';
 import { BATCH_BYTES_MAX, BATCH_OPERATIONS_MAX } from '../node/limits.ts';
 import type { Write } from '../node/write.ts';
+import { SLICE_RECORDS } from '../replica/removals.ts';
 import type { AppStore } from '../store/app-store.ts';
+import { refusalsOf } from '../store/refusals.ts';
 import type { WritingHost } from '../store/store-host.ts';
 import { type Live, LiveValue, reportErrors } from './live.ts';
 import { onRights } from './rights.ts';
 import { hostOf, type Source, sourceOf } from './source.ts';
+import { type FileChange, UndoFiles } from './undo-files.ts';
+import { Stacks, type Turn } from './undo-stacks.ts';
 import { isEditedFlag, Step, type Written } from './undo-step.ts';
-import { newTrace, type Trace } from './undo-trace.ts';
+import { newTrace } from './undo-trace.ts';
 import { isUnrecorded, unrecorded } from './unrecorded.ts';
 
 export interface UndoOptions {
@@ -45,18 +52,21 @@ export class UndoHistory {
   readonly #host: WritingHost;
   readonly #prefixes: readonly Path[];
   readonly #groupMs: number;
-  readonly #stepsMax: number;
-  readonly #bytesMax: number;
-  /** Both oldest first. */
-  readonly #done: Step[] = [];
-  readonly #undone: Step[] = [];
-  #byteCount = 0;
-  /** The latest trace of each record that has a change in either stack. */
-  readonly #traces = new Map<Path, Trace>();
+  readonly #stacks: Stacks;
+  readonly #files: UndoFiles;
+  /** The events of this device that members have refused. Undefined on a member. */
+  readonly #refusals: { readonly dots: Clock } | undefined;
+  /** The refused events that the stacks know of. */
+  #refused: Clock | undefined;
   /** The monotonic time until which a write may join the last step. */
   #groupEndMs = 0;
-  /** Set while the write of an undo or redo is being made. */
-  #reverting: { readonly from: Step[]; readonly to: Step[] } | null = null;
+  /** Set while the write of an undo or redo is being made. `files` is what that does to files. */
+  #reverting: { readonly turn: Turn; readonly files: readonly FileChange[] } | null = null;
+  #isRepairDue = false;
+  /** Set while the write of a repair is being made. It continues the traces, but is no step. */
+  #isRepairing = false;
+  /** Ends the wait of `#repair`. Null while it does not run. */
+  #waiting: AbortController | null = null;
   readonly #wakes = new Set<() => void>();
   readonly #stops: readonly (() => void)[];
 
@@ -74,29 +84,34 @@ export class UndoHistory {
     this.#host = hostOf(store);
     this.#prefixes = prefixes.map(keysPrefix);
     this.#groupMs = groupMs;
-    this.#stepsMax = stepsMax;
-    this.#bytesMax = bytesMax;
+    const refusals = this.#source.store.status().leaf && refusalsOf(this.#host.slot);
+    this.#refusals = refusals;
+    this.#stacks = new Stacks({ stepsMax, bytesMax, mayBeRefused: refusals !== undefined });
+    this.#files = new UndoFiles(this.#source, (path) => this.#isRecorded(path));
     const follow = (wake: () => void): (() => void) => {
       this.#wakes.add(wake);
       return () => void this.#wakes.delete(wake);
     };
-    this.canUndo = new LiveValue(() => this.#done.length > 0, follow);
-    this.canRedo = new LiveValue(() => this.#undone.length > 0, follow);
+    this.canUndo = new LiveValue(() => this.#stacks.done.length > 0, follow);
+    this.canRedo = new LiveValue(() => this.#stacks.undone.length > 0, follow);
     this.#stops = [
-      this.#source.onWrite((before) => reportErrors(() => this.#written(before))),
+      this.#source.onWrite((before, write) => reportErrors(() => this.#written(before, write))),
       this.#source.onStep((paths) => reportErrors(() => this.#changed(paths))),
       onRights(this.#source.store, ({ write }) => this.#keepWritable(write.map(keysPrefix))),
+      this.#files.follow((change) => this.#record([], [change], undefined)),
+      refusals?.subscribe(() => reportErrors(() => this.#dropRefused())) ?? (() => {}),
     ];
   }
 
   /**
    * Reverts the latest step. A step that others have overwritten entirely is dropped, and the one before it is reverted
    * instead. Returns undefined if nothing is left to revert. Throws the errors of any write, and then keeps the step.
+   * The write rejects if a file cannot be brought back: with `FileUnavailable` if its contents are gone.
    */
-  readonly undo = (): Write | undefined => this.#revert(this.#done, this.#undone);
+  readonly undo = (): Write | undefined => this.#revert(this.#stacks.done);
 
   /** Reverts the latest undo, like `undo`. A new change discards the steps that could be redone. */
-  readonly redo = (): Write | undefined => this.#revert(this.#undone, this.#done);
+  readonly redo = (): Write | undefined => this.#revert(this.#stacks.undone);
 
   /** Makes the next write a step of its own. Call it when an input loses the focus. */
   readonly endGroup = (): void => {
@@ -105,29 +120,29 @@ export class UndoHistory {
 
   /** Forgets all steps. */
   readonly clear = (): void => {
-    this.#dropAll();
+    this.#stacks.keepOnly(() => false);
     this.#wake();
   };
 
   /** Forgets all steps and stops recording. */
   readonly close = (): void => {
     for (const stop of this.#stops) stop();
+    this.#waiting?.abort();
     this.clear();
   };
 
-  #revert(from: Step[], to: Step[]): Write | undefined {
+  #revert(stack: readonly Turn[]): Write | undefined {
     if (this.#source.isWriting)
       throw new HearsayError('InvalidOption', 'undo() and redo() cannot be called inside a batch.');
     this.endGroup();
     try {
-      for (let step = from.at(-1); step !== undefined; step = from.at(-1)) {
-        const edits = step.edits(this.#host.nowMs());
-        if (edits.length > 0) {
-          this.#reverting = { from, to };
-          // Other histories of this store treat the write as somebody else's.
-          return unrecorded(this.#source, () => this.#host.write(edits));
-        }
-        this.#drop(from.splice(-1));
+      // A follower tab may learn the dots of a write after their refusal.
+      this.#refused = undefined;
+      this.#dropRefused();
+      for (let turn = stack.at(-1); turn !== undefined; turn = stack.at(-1)) {
+        const write = this.#revertTurn(turn);
+        if (write !== undefined) return write;
+        this.#stacks.skip(turn);
       }
       return undefined;
     } finally {
@@ -136,32 +151,91 @@ export class UndoHistory {
     }
   }
 
-  #written(touched: ReadonlyMap<Path, readonly Entry[]>): void {
+  /** Returns undefined if nothing of the step can be reverted. */
+  #revertTurn(turn: Turn): Write | undefined {
+    const { edits, changes, start } = this.#files.plan(turn.step.files, turn.step.edits(this.#host.nowMs()));
+    if (edits.length + changes.length === 0) return undefined;
+    this.#reverting = { turn, files: changes };
+    // Other histories of this store treat the write as somebody else's.
+    const write = unrecorded(this.#source, () => this.#host.write(edits));
+    const restored = start();
+    if (restored === undefined) return write;
+    restored.catch((error: HearsayError) => {
+      if (edits.length > 0 || error.code !== 'WriteRefused') return;
+      this.#stacks.refuse((each) => each === write);
+      this.#wake();
+    });
+    return write.waitingFor(restored.then(() => ({ acknowledged: [], missing: [] })));
+  }
+
+  #written(touched: ReadonlyMap<Path, readonly Entry[]>, write: Write): void {
+    if (this.#isRepairing) {
+      this.#isRepairing = false;
+      return void this.#follow(touched, true, this.#host.nowMs());
+    }
     const reverting = this.#reverting;
     this.#reverting = null;
+    if (reverting === null) this.#dropRefused();
     const nowMs = this.#host.nowMs();
     const records = this.#follow(touched, reverting !== null || !isUnrecorded(this.#source), nowMs);
     if (records.length > BATCH_OPERATIONS_MAX) return this.clear();
-    const step = new Step(this.#source, records, nowMs);
-    if (reverting !== null) {
-      this.#push(reverting.to, step);
-      this.#drop(reverting.from.splice(-1));
-    } else if (step.changes.length > 0) {
+    this.#record(records, reverting?.files ?? this.#files.changesIn(records, nowMs), write, reverting?.turn);
+  }
+
+  #record(records: readonly Written[], files: readonly FileChange[], write: Write | undefined, reverted?: Turn): void {
+    const step = new Step(this.#source, records, files, this.#host.nowMs());
+    // An undo is one batch. If the step does not fit one, undo must not revert an older step in its place.
+    if (!step.fits(BATCH_OPERATIONS_MAX, BATCH_BYTES_MAX)) return this.clear();
+    this.#files.keep(files);
+    if (reverted !== undefined) this.#stacks.addInverse(reverted, step, write);
+    else {
       const monoMs = performance.now();
-      const isGrouped = monoMs < this.#groupEndMs && this.#done.at(-1)?.isContinuedBy(step) === true;
-      if (!isGrouped) this.#push(this.#done, step);
-      this.#drop(this.#undone.splice(0));
-      this.#groupEndMs = monoMs + this.#groupMs;
+      this.#stacks.add(step, write, monoMs < this.#groupEndMs);
+      if (!step.isEmpty) this.#groupEndMs = monoMs + this.#groupMs;
     }
-    this.#keepWithinLimits(step);
     this.#wake();
+  }
+
+  #dropRefused(): void {
+    const refused = this.#refusals?.dots;
+    if (refused === undefined || refused.isEmpty || refused === this.#refused) return;
+    this.#refused = refused;
+    if (!this.#stacks.refuse((write) => isRefused(write, refused))) return;
+    this.#wake();
+    this.#isRepairDue = true;
+    // It fails if the store closes, or if a key may no longer be written.
+    if (this.#waiting === null) this.#repair().catch(() => {});
+  }
+
+  /**
+   * An undo that was made before a refusal was known may have subtracted an amount that was never added, or restored a
+   * refused value. This corrects it. It first waits for the verdict on that undo, which may be refused too.
+   */
+  async #repair(): Promise<void> {
+    const { signal } = (this.#waiting = new AbortController());
+    try {
+      while (this.#isRepairDue) {
+        this.#isRepairDue = false;
+        const { turnCount } = this.#stacks;
+        await this.#source.store.synced({ signal });
+        this.#dropRefused();
+        const edits = this.#stacks.repairs(turnCount, this.#host.nowMs());
+        this.#isRepairing = true;
+        if (edits.length > 0) unrecorded(this.#source, () => void this.#host.write(edits));
+        this.#isRepairing = false;
+        this.#wake();
+      }
+    } finally {
+      this.#isRepairing = false;
+      this.#waiting = null;
+    }
   }
 
   /** Notes a local write in the traces. Returns the records that belong in the history. */
   #follow(touched: ReadonlyMap<Path, readonly Entry[]>, isOwn: boolean, nowMs: number): Written[] {
     const records: Written[] = [];
     for (const [path, before] of touched) {
-      const known = this.#traces.get(path);
+      const known = this.#stacks.traces.get(path);
       if (!(isOwn ? this.#isRecorded(path) : known !== undefined)) continue;
       const after = this.#host.entries(path);
       if (isSameRecord(before, after)) continue;
@@ -189,57 +263,33 @@ export class UndoHistory {
   /** Checks the traces early, so that they notice a change that leaves no sign, such as an add and a later remove. */
   #changed(paths: readonly Path[] | null): void {
     if (this.#source.isDestroyed) return this.close();
-    if (this.#traces.size === 0 || this.#source.isWriting) return;
+    if (this.#source.isWriting) return;
+    this.#files.endWrite();
+    this.#dropRefused();
+    const { traces } = this.#stacks;
+    if (traces.size === 0) return;
     const nowMs = this.#host.nowMs();
-    for (const path of paths ?? this.#traces.keys()) this.#traces.get(path)?.check(this.#host.entries(path), nowMs);
+    for (const path of paths ?? traces.keys()) traces.get(path)?.check(this.#host.entries(path), nowMs);
   }
 
   /** Drops the steps that the token forbids. They cannot be reverted, and hold values that the user may not read. */
   #keepWritable(prefixes: readonly Path[]): void {
-    const isWritable = ({ changes }: Step): boolean =>
-      changes.every(({ path }) => prefixes.some((prefix) => path.startsWith(prefix)));
-    for (const stack of [this.#done, this.#undone]) {
-      for (const step of stack.splice(0)) {
-        if (isWritable(step)) stack.push(step);
-        else this.#drop([step]);
-      }
-    }
+    this.#stacks.keepOnly(({ changes, files }) =>
+      [...changes, ...files].every(({ path }) => prefixes.some((prefix) => path.startsWith(prefix))),
+    );
     this.endGroup();
     this.#wake();
-  }
-
-  #push(stack: Step[], step: Step): void {
-    if (step.changes.length === 0) return;
-    stack.push(step);
-    this.#byteCount += step.byteCount;
-    for (const { path, trace } of step.changes) {
-      trace.changeCount++;
-      this.#traces.set(path, trace);
-    }
-  }
-
-  #drop(steps: readonly Step[]): void {
-    for (const { changes, byteCount } of steps) {
-      this.#byteCount -= byteCount;
-      for (const { path, trace } of changes)
-        if (--trace.changeCount === 0 && this.#traces.get(path) === trace) this.#traces.delete(path);
-    }
-  }
-
-  #dropAll(): void {
-    this.#drop([...this.#done.splice(0), ...this.#undone.splice(0)]);
-  }
-
-  /** An undo is one batch. If `latest` does not fit one, undo must not revert an older step in its place. */
-  #keepWithinLimits(latest: Step): void {
-    if (latest.operationCount > BATCH_OPERATIONS_MAX || latest.byteCount > BATCH_BYTES_MAX) return this.#dropAll();
-    while (this.#done.length + this.#undone.length > this.#stepsMax || this.#byteCount > this.#bytesMax)
-      this.#drop((this.#done.length > 0 ? this.#done : this.#undone).splice(0, 1));
   }
 
   #wake(): void {
     for (const wake of [...this.#wakes]) wake();
   }
+}
+
+/** Members of earlier releases report only some dots of a batch. A large delete is several batches. */
+function isRefused({ dots }: Write, refused: Clock): boolean {
+  const isIn = ({ actor, n }: Dot): boolean => refused.has(actor, n);
+  return dots.length > SLICE_RECORDS ? dots.every(isIn) : dots.some(isIn);
 }
 
 const isSameRecord = (a: readonly Entry[], b: readonly Entry[]): boolean =>

@@ -51,6 +51,11 @@ export class FileAllowance {
     if (this.#copies.size > COPIES_MAX && oldest !== undefined) this.freed(oldest);
   }
 
+  /** The committed copies of a user, oldest first. */
+  committedOf({ user = '' }: Pick<Grant, 'user'>): Path[] {
+    return [...this.#committed].filter((copy) => this.#copies.get(copy)?.user === user);
+  }
+
   committed(copy: Path): void {
     const known = this.#copies.get(copy);
     if (known === undefined) return;

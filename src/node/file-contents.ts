@@ -6,6 +6,7 @@
  * and a member never has to wonder whether a description is still on its way from an offline leaf.
  */
 import { setTimeout as delay } from 'node:timers/promises';
+import { isDeepStrictEqual } from 'node:util';
 import type { Edit, Engine } from '../../crdts/engine.ts';
 import { HearsayError, hasCode } from '../../crdts/error.ts';
 import { endOfPrefix, type Path } from '../../crdts/path.ts';
@@ -22,6 +23,7 @@ import {
   type FileDescription,
   type FileRequest,
   HASH_BYTES,
+  KEEP_MS,
 } from '../protocol/files.ts';
 import { unreachable } from '../protocol/unreachable.ts';
 import { FileAllowance } from './file-allowance.ts';
@@ -34,6 +36,7 @@ import {
   hashListPath,
   hashOf,
   headerIn,
+  keptPath,
 } from './file-records.ts';
 import type { Node } from './node.ts';
 
@@ -83,6 +86,12 @@ export class FileContents {
       case 'commit':
         await this.#commit(request, descriptionIn(request.description) as FileDescription, asker);
         return {};
+      case 'keep':
+        return { isGone: !(await this.#keep(request)) };
+      case 'restore':
+        return {
+          isGone: !(await this.#restore(request, descriptionIn(request.description) as FileDescription, asker)),
+        };
       case 'cancel':
         await this.#cancel(request, request.deletes, asker);
         return {};
@@ -125,7 +134,14 @@ export class FileContents {
       ...(description && { size: description.size }),
       state: 'uploading',
     };
-    if (asker) this.#allowance.admit(copy, key, header.size ?? count * CHUNK_BYTES, asker);
+    try {
+      if (asker) this.#allowance.admit(copy, key, header.size ?? count * CHUNK_BYTES, asker);
+    } catch (error) {
+      const kept = asker && hasCode(error, ['WriteRefused']) ? this.#oldestKept(asker, id) : undefined;
+      if (kept === undefined) throw error;
+      await this.remove(kept);
+      return this.#begin(id, hashes, description, asker);
+    }
     if (known !== undefined) return this.#storedCount(copy, count);
     try {
       await this.#node.write([setRegister(copy, header, 0), setRegister(hashListPath(copy), hashes, 0)]);
@@ -134,6 +150,15 @@ export class FileContents {
       throw error;
     }
     return 0;
+  }
+
+  /** Contents that only an undo needs give way to the user's new files. */
+  #oldestKept(asker: Grant, except: ContentsId): Path | undefined {
+    return this.#allowance.committedOf(asker).find((copy) => {
+      const header = this.#headerOf(copy);
+      if (header === undefined || !this.isKept(copy) || copy.startsWith(copiesOf(except))) return false;
+      return !this.#engine.read(descriptionPath(header.key)).entries.some((entry) => fileIn(entry) === header.file);
+    });
   }
 
   /** Throws `WriteRefused`. */
@@ -222,9 +247,69 @@ export class FileContents {
       if (hasCode(error, ['WriteRefused'])) await this.remove(copy);
       throw error;
     }
-    const committed: Header = { ...header, size: description.size, state: 'committed' };
-    await this.#store([describe, setRegister(copy, committed, 0)]);
+    await this.#describe(copy, header, description);
     this.#allowance.committed(copy);
+  }
+
+  #describe(copy: Path, header: Header, description: FileDescription): Promise<void> {
+    const committed: Header = { ...header, size: description.size, storedMs: description.storedMs, state: 'committed' };
+    return this.#store([setRegister(descriptionPath(header.key), description, 0), setRegister(copy, committed, 0)]);
+  }
+
+  /** Returns false if this member knows of no committed copy. */
+  async #keep(id: ContentsId): Promise<boolean> {
+    const copies = this.#committedCopies(id);
+    if (copies.length > 0)
+      await this.#node.write(copies.map((copy) => setRegister(keptPath(copy), Date.now() + KEEP_MS, 0)));
+    return copies.length > 0;
+  }
+
+  /** Whether an undo history may still need the copy. */
+  isKept(copy: Path): boolean {
+    return Number(registerValue(this.#engine.read(keptPath(copy)).entries, 0) ?? 0) > Date.now();
+  }
+
+  /**
+   * Describes earlier contents again. Returns false if they are gone. The copy of another member is copied first, because
+   * its owner may be freeing it at this moment.
+   */
+  async #restore(id: ContentsId, description: FileDescription, asker: Asker): Promise<boolean> {
+    const own = this.#ownCopy(id);
+    const copies = this.#committedCopies(id);
+    if (copies.length === 0) return false;
+    if (!copies.includes(own)) {
+      const stored = await this.#begin(id, this.#find(id, hashListPath), description, asker);
+      for (let index = stored; index < chunkCountOf(description.size); index++)
+        await this.#inTurn(() =>
+          this.#write(
+            id,
+            index,
+            this.#find(id, (copy) => chunkPath(copy, index)),
+          ),
+        );
+      await this.#commit(id, description, asker);
+      return true;
+    }
+    const header = this.#uploadAt(own);
+    if (description.size !== (header.size ?? description.size) || chunkCountOf(description.size) !== header.count)
+      throw invalid('The size does not match the contents.');
+    // A retry must not bring back a file that was deleted after the first restore.
+    if (header.storedMs === description.storedMs || this.#isOutdated(id.key, description)) await this.#node.flush();
+    else {
+      // If the replacement was never stored, nothing changes that a rule could refuse.
+      const current = this.#descriptionAt(id.key);
+      if (!isDeepStrictEqual({ ...current, storedMs: description.storedMs }, description))
+        this.#judge(setRegister(descriptionPath(id.key), description, 0), asker);
+      await this.#describe(own, header, description);
+    }
+    return true;
+  }
+
+  #committedCopies(id: ContentsId): Path[] {
+    const start = copiesOf(id);
+    return [...this.#engine.rows(start, endOfPrefix(start))]
+      .filter(([, { entries }]) => headerIn(entries)?.state === 'committed')
+      .map(([copy]) => copy);
   }
 
   async #cancel(id: ContentsId, deletes: readonly string[], asker: Asker): Promise<void> {
@@ -245,7 +330,7 @@ export class FileContents {
     this.#allowance.freed(copy);
     if (header.state !== 'removing') await this.#node.write([setRegister(copy, { ...header, state: 'removing' }, 0)]);
     const paths = Array.from({ length: header.count }, (_, index) => chunkPath(copy, index));
-    paths.push(hashListPath(copy), copy);
+    paths.push(hashListPath(copy), keptPath(copy), copy);
     // Another call may finish the removal first, after which the upload may begin again.
     while (paths.length > 0 && this.#headerOf(copy)?.state === 'removing')
       await this.#node.write(paths.splice(0, REMOVAL_RECORDS).map(removeRecord));

@@ -5,15 +5,17 @@
  *     SYSTEM f <place> <owner>           the header: key, file id, number of chunks, size, state
  *     SYSTEM F <place> <owner> h         the hash list
  *     SYSTEM F <place> <owner> <index>   a chunk
+ *     SYSTEM F <place> <owner> k         until when an undo history needs the copy. Any member may write it
  *
  * `place` is a hash of the key, the file id and the contents' hash. `owner` is the id of the member that received the
- * upload. An upload that moves to another member makes a second *copy*, so two members never write the same records.
+ * upload. An upload that moves to another member makes a second *copy*, so two members never write the same contents.
  *
  *     uploading ──▶ committed ──▶ removing ──▶ (no records)
  *         └──────────────────────────▲
  *
  * Invariants: the header is written first and removed last. Chunks are written in order, so a copy that has its last
  * chunk is complete. A copy becomes `committed` in the batch that writes its description, by the very next event.
+ * A restore writes both again in the same way.
  */
 import { createHash } from 'node:crypto';
 import { keyPrefix, type Path, SYSTEM, typed } from '../../crdts/path.ts';
@@ -31,6 +33,8 @@ export type Header = {
   readonly count: number;
   /** In bytes. Absent if an earlier version wrote the header, or began the upload and has not committed it. */
   readonly size?: number;
+  /** The `storedMs` of the description that was last written. Absent before the commit, and from earlier versions. */
+  readonly storedMs?: number;
   readonly state: 'uploading' | 'committed' | 'removing';
 };
 
@@ -43,6 +47,8 @@ export const copiesOf = ({ key, file, hash }: ContentsId): Path =>
 export const ownerOf = (copy: Path): string => copy.slice(HEADERS.length + PLACE_CHARS);
 
 export const hashListPath = (copy: Path): Path => `${CHUNKS}${copy.slice(HEADERS.length)}h`;
+
+export const keptPath = (copy: Path): Path => `${CHUNKS}${copy.slice(HEADERS.length)}k`;
 
 export const chunkPath = (copy: Path, index: number): Path =>
   CHUNKS + copy.slice(HEADERS.length) + index.toString(16).padStart(3, '0');

@@ -8,7 +8,8 @@
  * Of two concurrent versions of a file, the register keeps both, and the loser would reappear if only the winner were
  * deleted. The sweeper therefore deletes the loser's description before it frees the contents.
  *
- * Wall clocks decide only when an unfinished upload is discarded. At worst, that upload starts again.
+ * Wall clocks decide only when an unfinished upload is discarded, and how long contents are kept for an undo. At worst,
+ * that upload starts again, or that undo fails.
  */
 import type { Engine } from '../../crdts/engine.ts';
 import { endOfPrefix, type Path } from '../../crdts/path.ts';
@@ -120,7 +121,7 @@ export class FileSweeper {
 
   #isDue(copy: Path, header: Header, entries: readonly Entry[]): boolean {
     if (header.state === 'removing') return true;
-    if (this.#isDescribed(copy, header) || !this.#isRemoved(entries)) {
+    if (this.#isDescribed(copy, header) || !this.#isRemoved(entries) || this.#contents.isKept(copy)) {
       this.#unused.delete(copy);
       return false;
     }

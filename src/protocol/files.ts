@@ -7,6 +7,7 @@
  *
  *     upload:    begin(hash list) ─▶ write(chunk) … ─▶ commit(description)
  *     download:  hashes ─▶ read …
+ *     undo:      keep, after a delete or replacement ─▶ restore(description)
  *
  * Requests travel on a connection of their own, so they never queue ahead of sync messages. Each message is the byte
  * `F`, the length of a JSON header in two bytes, the header, and a payload. Every request is idempotent.
@@ -24,6 +25,9 @@ export const LABEL_CHARS_MAX = 255;
 
 /** Unanswered requests per connection. That many chunks fit the transport's send buffer twice. */
 export const REQUESTS_MAX = 8;
+
+/** How long the contents of a deleted or replaced file are kept for an undo. */
+export const KEEP_MS = 24 * 3_600_000;
 
 /** The most file ids in a `cancel` request. */
 export const CANCELLED_IDS_MAX = 16;
@@ -57,9 +61,9 @@ export type FileRequest = ContentsId &
   /** `description` lets the member refuse the file before it is sent. Earlier versions omit it. */
   (
     | { readonly type: 'begin'; readonly description?: FileDescription }
-    | { readonly type: 'hashes' | 'current' }
+    | { readonly type: 'hashes' | 'current' | 'keep' }
     | { readonly type: 'write' | 'read'; readonly index: number }
-    | { readonly type: 'commit'; readonly description: FileDescription }
+    | { readonly type: 'commit' | 'restore'; readonly description: FileDescription }
     /** Frees an unfinished upload. Also deletes the key if it describes one of the files in `deletes`. */
     | { readonly type: 'cancel'; readonly deletes: readonly string[] }
   );
@@ -69,6 +73,8 @@ export interface FileAnswer {
   readonly count?: number;
   /** For `current`: whether the key describes this file. */
   readonly isCurrent?: boolean;
+  /** For `keep` and `restore`: the member does not have the contents. */
+  readonly isGone?: boolean;
   /** For `hashes` and `read`. */
   readonly bytes?: Uint8Array;
 }
@@ -113,11 +119,13 @@ function hasValidFields(request: FileRequest): boolean {
       return request.description === undefined || isDescribed(request, request.description);
     case 'hashes':
     case 'current':
+    case 'keep':
       return true;
     case 'write':
     case 'read':
       return isUpTo(chunkCountOf(FILE_BYTES_MAX) - 1, request.index);
     case 'commit':
+    case 'restore':
       return isDescribed(request, request.description);
     case 'cancel':
       return Array.isArray(request.deletes) && request.deletes.length <= CANCELLED_IDS_MAX;

@@ -79,7 +79,9 @@ test('offline, a replacement or a delete cancels the upload, and a later file of
   await files.delete('deleted');
   skip(1_000);
   await filesOf(member).put('outdated', contentsOf(10, 3));
-  expect([(await files.list()).map(({ key }) => key), await blockCount()]).toEqual([['outdated', 'replaced'], 4]);
+  expect((await files.list()).map(({ key }) => key)).toEqual(['outdated', 'replaced']);
+  // The replaced upload waits in the cache for the next cleanup.
+  expect(await blockCount()).toBe(6);
   proxy.mend();
   await files.uploaded();
   await tab.synced();
@@ -141,6 +143,10 @@ test('contents come on demand; prefetched ones stay until evicted, and the other
   await files.evict('pinned');
   await tab.delete('recent');
   skip(60_000);
+  // A rule may still refuse the delete.
+  proxy.mend();
+  await tab.synced();
+  proxy.cut();
   await expect(read(tab, 'pinned')).rejects.toMatchObject({ code: 'FileUnavailable' });
   await eventually(async () => expect(await blockCount()).toBe(0));
 });

@@ -1,5 +1,6 @@
 /** A page with `hearsay/files`, bundled as an app's own code is (test/e2e/browser/files.test.ts). */
 import { open } from 'hearsay';
 import { filesOf } from 'hearsay/files';
+import { undoHistory } from 'hearsay/live';
 
-Object.assign(globalThis, { hearsay: { open, filesOf } });
+Object.assign(globalThis, { hearsay: { open, filesOf, undoHistory } });

@@ -40,6 +40,7 @@ class ManualReplica extends Replica {
     return {
       store: this,
       isLoading: false,
+      takeBypassed: () => [],
       isSettled: true,
       get isWriting() {
         return isWriting();

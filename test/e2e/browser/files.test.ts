@@ -4,6 +4,7 @@ import { build } from 'esbuild';
 import { expect, test } from 'vitest';
 import { type Files, filesOf } from '../../../src/files/index.ts';
 import { generateKey, type OpenOptions, type Store } from '../../../src/index.ts';
+import type { undoHistory } from '../../../src/live/index.ts';
 import { findBrowser, openTab, Profile, serveSite, type Tab } from '../../support/browser.ts';
 import { contentsOf, digestOf, digestOfBlob, openProxied } from '../../support/files.ts';
 import { afterEachTidy, later } from '../../support/stores.ts';
@@ -11,7 +12,11 @@ import { afterEachTidy, later } from '../../support/stores.ts';
 afterEachTidy();
 
 /** What runs in the page finds these there. */
-declare const hearsay: { open(options: OpenOptions): Promise<Store>; filesOf: typeof filesOf };
+declare const hearsay: {
+  open(options: OpenOptions): Promise<Store>;
+  filesOf: typeof filesOf;
+  undoHistory: typeof undoHistory;
+};
 declare const store: Store;
 declare const files: Files;
 
@@ -86,4 +91,43 @@ test.skipIf(command === undefined)('a file stored offline survives a crash, and 
   });
   proxy.cut();
   expect(await digestIn(leader, 'report')).toBe(digestOf(contentsOf(1_500_000)));
+});
+
+test.skipIf(command === undefined)('undo brings a file back in any tab, and passes over a refused step', async () => {
+  const site = await serveSite(undefined, await appScript());
+  later(site.close);
+  const listen = { host: '127.0.0.1', port: 0, cors: [site.origin] };
+  const validate: OpenOptions['validate'] = ({ newValue }) => newValue !== 'bad';
+  const { member, proxy } = await openProxied({ listen, validate, pace: 'lan', detector: 'lan' });
+  const browser = new Profile(command as string);
+  later(() => browser.end());
+  await browser.start();
+  for (const key of ['leader', 'follower']) {
+    const bytes = contentsOf(100_000);
+    await filesOf(member).put(key, bytes);
+    const tab = await openTab(browser, site);
+    const sizes = await tab.evaluate(
+      async ([url, given]: [string, string]) => {
+        const opened = await hearsay.open({ join: [url] });
+        const [own, history] = [hearsay.filesOf(opened), hearsay.undoHistory(opened, { groupMs: 0 })];
+        Object.assign(globalThis, { files: own });
+        while (!opened.has(given)) await new Promise((resolve) => setTimeout(resolve, 10));
+        await own.put(given, new Uint8Array(5));
+        await own.uploaded();
+        await own.delete(given);
+        await opened.register('note').set('bad');
+        await opened.synced();
+        const seen: unknown[] = [];
+        while (await history.undo()) seen.push((await own.get(given))?.size);
+        await own.uploaded();
+        return seen;
+      },
+      [proxy.url, key] as [string, string],
+    );
+    expect(sizes).toEqual([5, bytes.length]);
+    expect([await digestIn(tab, key), await digestOfBlob(await filesOf(member).get(key))]).toEqual([
+      digestOf(bytes),
+      digestOf(bytes),
+    ]);
+  }
 });

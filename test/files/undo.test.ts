@@ -1,0 +1,265 @@
+/** Undo and redo of files, and the contents of a file whose delete is refused. */
+import 'fake-indexeddb/auto';
+import { afterEach, describe, expect, test, vi } from 'vitest';
+import { WebSocket } from 'ws';
+import { open as openPage } from '../../src/browser/open.ts';
+import { filesOf } from '../../src/files/index.ts';
+import { generateKey, issueToken, type OpenOptions, type Store } from '../../src/index.ts';
+import { undoHistory } from '../../src/live/index.ts';
+import { CHUNK_BYTES, KEEP_MS } from '../../src/protocol/files.ts';
+import { eventually } from '../support/eventually.ts';
+import { contentsOf, digestOf, digestOfBlob, fileRecordsIn, openMember, openProxied } from '../support/files.ts';
+import { fakeLocalStorage } from '../support/local-storage.ts';
+import { afterEachTidy, later, openStore, QUICK, until } from '../support/stores.ts';
+
+Object.assign(globalThis, { localStorage: fakeLocalStorage(), WebSocket });
+afterEachTidy();
+afterEach(() => void vi.restoreAllMocks());
+
+const key = generateKey();
+const pace = { ...QUICK, expiryGraceMs: 1_000 };
+const patient = { timeoutMs: 30_000 };
+const [ONE, TWO] = [contentsOf(CHUNK_BYTES + 1, 1), contentsOf(CHUNK_BYTES + 2, 2)];
+const NAMES = new Map([
+  [digestOf(ONE), 'one'],
+  [digestOf(TWO), 'two'],
+]);
+const realNow = Date.now.bind(Date);
+let pageCount = 0;
+
+const read = async (store: Store, key = 'a/f'): Promise<string | undefined> =>
+  NAMES.get((await digestOfBlob(await filesOf(store).get(key, patient))) ?? '');
+
+const isOnline = (store: Store): boolean => store.status().peers.targets.some(({ state }) => state === 'linked');
+
+/** Resolves once the member has freed a file that was deleted after this call. */
+async function swept(member: Store): Promise<void> {
+  const before = new Set(fileRecordsIn(member));
+  await filesOf(member).put('bait', ONE);
+  const bait = fileRecordsIn(member).filter((path) => !before.has(path));
+  await filesOf(member).delete('bait');
+  await until(() => !fileRecordsIn(member).includes(bait[0] as string));
+}
+
+async function openTab(options: OpenOptions): Promise<Store> {
+  const tab = await openPage({ name: `undo ${pageCount}`, ...options });
+  later(() => tab.close());
+  return tab;
+}
+
+const DEVICES = {
+  'a leaf in Node': (options: OpenOptions) => openStore({ storage: 'memory', role: 'leaf', ...options }),
+  'a leader tab': openTab,
+  'a follower tab': async (options: OpenOptions) => (await openTab(options), openTab(options)),
+};
+
+async function setUp(device: keyof typeof DEVICES, options: OpenOptions = {}, quotaBytes?: number) {
+  pageCount++;
+  const { member, proxy } = await openProxied({ key, pace, ...options });
+  await filesOf(member).put('a/f', ONE);
+  const token = issueToken(key, { user: 'ann', write: ['a/'], quotaBytes, ttlMs: 3 * KEEP_MS });
+  const store = await DEVICES[device]({ join: [proxy.url], token });
+  await store.synced();
+  const files = filesOf(store);
+  const settle = async (): Promise<void> => {
+    await files.uploaded();
+    await store.synced();
+  };
+  const goOffline = async (): Promise<void> => {
+    proxy.cut();
+    await until(() => !isOnline(store));
+  };
+  return { member, proxy, store, files, history: undoHistory(store), settle, goOffline };
+}
+
+test('on a member, undo and redo pass through every version', async () => {
+  const member = await openMember({ pace });
+  const [files, history] = [filesOf(member), undoHistory(member, { prefixes: ['a/'] })];
+  await files.put('a/f', ONE);
+  await files.put('a/f', TWO);
+  await files.delete('a/f');
+  await swept(member);
+  const seen: unknown[] = [];
+  for (const step of [history.undo, history.redo]) while (await step()) seen.push(await read(member));
+  expect(seen).toEqual(['two', 'one', undefined, 'one', 'two', undefined]);
+
+  vi.spyOn(Date, 'now').mockImplementation(() => realNow() + KEEP_MS + 60_000);
+  await eventually(() => expect(fileRecordsIn(member)).toEqual([]));
+  await expect(history.undo()).rejects.toMatchObject({ code: 'FileUnavailable', facts: { key: 'a/f', isGone: true } });
+  expect(await files.list()).toEqual([]);
+});
+
+test('a file returns through a member that did not receive it', async () => {
+  const first = await openMember({ pace });
+  const second = await openMember({ pace, join: [first.address as string] });
+  await filesOf(first).put('a/f', ONE);
+  await second.synced();
+  const [files, history] = [filesOf(second), undoHistory(second)];
+  await files.delete('a/f');
+  await swept(first);
+  await history.undo();
+  await swept(first);
+  expect([await read(first), await read(second)]).toEqual(['one', 'one']);
+});
+
+describe.each(Object.keys(DEVICES) as (keyof typeof DEVICES)[])('on %s', { timeout: 60_000 }, (device) => {
+  test('undo brings back a deleted or replaced file after members would have freed it, also at the quota', async () => {
+    const { member, store, files, history, settle } = await setUp(device, {}, 70_000);
+    await files.put('a/f', TWO, patient);
+    await settle();
+    await store.batch(() => [store.register('a/note').set('gone'), store.delete('a/f')]);
+    await settle();
+    await files.evict('a/f');
+    await swept(member);
+    const seen: unknown[] = [];
+    for (const step of [history.undo, history.redo]) {
+      while (await step()) {
+        await settle();
+        await eventually(async () => expect(await read(member)).toBe(await read(store)));
+        seen.push([await read(store), member.has('a/note')]);
+      }
+    }
+    expect(seen).toEqual([
+      ['two', false],
+      ['one', false],
+      ['two', false],
+      [undefined, true],
+    ]);
+  });
+
+  test('an offline delete is undone at once, and an online delete is undone when the connection is back', async () => {
+    const { member, proxy, store, files, history, settle, goOffline } = await setUp(device);
+    await goOffline();
+    void files.delete('a/f');
+    await history.undo();
+    expect(await files.list()).toHaveLength(1);
+    proxy.mend();
+    await settle();
+    await history.redo();
+    await settle();
+    await swept(member);
+    await goOffline();
+    const undone = history.undo();
+    proxy.mend();
+    await undone;
+    await swept(member);
+    expect([await read(member), await read(store)]).toEqual(['one', 'one']);
+  });
+
+  test('a redo stops a file that is on its way back', async () => {
+    const { member, store, files, history, settle } = await setUp(device);
+    await files.delete('a/f');
+    await Promise.all([history.undo(), history.redo()]);
+    await settle();
+    expect([member.has('a/f'), await files.list()]).toEqual([false, []]);
+    await history.undo();
+    expect(await read(store)).toBe('one');
+  });
+
+  test("undo leaves somebody else's later file alone", async () => {
+    const { member, store, files, history, settle } = await setUp(device);
+    await files.delete('a/f');
+    await settle();
+    await filesOf(member).put('a/f', TWO);
+    await until(() => store.has('a/f'));
+    expect([history.undo(), await read(store)]).toEqual([undefined, 'two']);
+  });
+
+  test('a file that somebody else has deleted meanwhile does not stay listed without contents', async () => {
+    const { member, proxy, files, history, goOffline } = await setUp(device);
+    await goOffline();
+    await files.delete('a/f');
+    await history.undo();
+    await filesOf(member).delete('a/f');
+    await swept(member);
+    proxy.mend();
+    await eventually(async () => expect([await files.list(), await filesOf(member).list()]).toEqual([[], []]));
+  });
+
+  test('a refused delete leaves the contents, and is no step', async () => {
+    const validate: OpenOptions['validate'] = ({ newValue }) => newValue !== undefined || 'Files stay.';
+    const { member, proxy, store, files, history, settle, goOffline } = await setUp(device, { validate });
+    await files.prefetch('a/f', patient);
+    await goOffline();
+    await files.delete('a/f');
+    proxy.mend();
+    await until(() => !history.canUndo.get() && store.has('a/f'));
+    await settle();
+    await swept(member);
+    expect([await files.isCached('a/f'), await read(member), await read(store)]).toEqual([
+      device !== 'a leaf in Node',
+      'one',
+      'one',
+    ]);
+  });
+});
+
+test('an undo that does not fit the quota says so, and can be repeated', async () => {
+  const { member, store, files, history, settle } = await setUp('a leaf in Node', {}, 70_000);
+  await files.delete('a/f');
+  await settle();
+  await filesOf(member).put('a/other', TWO);
+  await expect(history.undo()).rejects.toMatchObject({ code: 'WriteRefused' });
+  expect([history.canUndo.get(), history.canRedo.get()]).toEqual([true, false]);
+  await filesOf(member).delete('a/other');
+  await history.undo();
+  expect(await read(store)).toBe('one');
+});
+
+test("contents that are kept for an undo give way to the user's new files", async () => {
+  const { member, files } = await setUp('a leaf in Node', {}, 70_000);
+  for (let i = 1; i <= 6; i++) {
+    const { file } = await files.put('a/f', contentsOf(60_000, i), patient);
+    await until(() => fileRecordsIn(member).filter((path) => path.endsWith('k')).length >= Math.min(i, 3));
+    expect((await filesOf(member).info('a/f'))?.file).toBe(file);
+  }
+});
+
+describe('in a page', { timeout: 60_000 }, () => {
+  test('files that were never uploaded come back, offline and long after', async () => {
+    const { member, proxy, store, files, history, settle, goOffline } = await setUp('a leader tab');
+    await goOffline();
+    await files.put('a/new', ONE);
+    await files.put('a/new', TWO);
+    await files.delete('a/new');
+    vi.spyOn(Date, 'now').mockImplementation(() => realNow() + 30_000);
+    proxy.mend();
+    await settle();
+    await swept(member);
+    await goOffline();
+    const seen: unknown[] = [];
+    for (const step of [history.undo, history.undo, history.undo, history.redo]) {
+      await step();
+      seen.push(await read(store, 'a/new'));
+    }
+    expect(seen).toEqual(['two', 'one', undefined, 'one']);
+    proxy.mend();
+    await settle();
+    expect(await read(member, 'a/new')).toBe('one');
+  });
+
+  test('a refused replacement leaves the earlier contents, and undo shows them again', async () => {
+    const validate: OpenOptions['validate'] = ({ oldValue }) => oldValue === undefined || 'Files stay.';
+    const { member, store, files, history, settle } = await setUp('a leader tab', { validate });
+    await files.prefetch('a/f', patient);
+    await files.put('a/f', TWO);
+    await expect(files.uploaded()).rejects.toMatchObject({ code: 'WriteRefused' });
+    await swept(member);
+    await history.undo();
+    await settle();
+    expect([await files.isCached('a/f'), await read(store), await read(member)]).toEqual([true, 'one', 'one']);
+  });
+
+  test('a file whose contents are gone is not listed, and the undo says so', async () => {
+    const { member, files, history, settle } = await setUp('a leader tab');
+    await files.delete('a/f');
+    await settle();
+    await swept(member);
+    vi.spyOn(Date, 'now').mockImplementation(() => realNow() + KEEP_MS + 60_000);
+    await eventually(() => expect(fileRecordsIn(member)).toEqual([]));
+    const counts: number[] = [];
+    files.live().subscribe((list) => counts.push(list.length));
+    await expect(history.undo()).rejects.toMatchObject({ code: 'FileUnavailable', facts: { isGone: true } });
+    expect(counts).toEqual([0]);
+  });
+});

@@ -1,0 +1,177 @@
+/** Undo and redo when a real member refuses some of the writes. */
+import 'fake-indexeddb/auto';
+import fc from 'fast-check';
+import { describe, expect, test } from 'vitest';
+import { WebSocket } from 'ws';
+import { refusedWrites } from '../../src/accounts/index.ts';
+import { open as openPage } from '../../src/browser/open.ts';
+import { collection, counter, defineCollection, field, set } from '../../src/collections/index.ts';
+import { generateKey, issueToken, type OpenOptions, type Rule, type Store } from '../../src/index.ts';
+import { type UndoOptions, undoHistory } from '../../src/live/index.ts';
+import { runs } from '../support/effort.ts';
+import { openLeaf, openProxied } from '../support/files.ts';
+import { fakeLocalStorage } from '../support/local-storage.ts';
+import { spacesOption } from '../support/spaces.ts';
+import { afterEachTidy, later, openStore, QUICK, until } from '../support/stores.ts';
+
+Object.assign(globalThis, { localStorage: fakeLocalStorage(), WebSocket });
+afterEachTidy();
+
+const key = generateKey();
+const tokenOf = (user: string, quotaBytes?: number): string => issueToken(key, { user, write: [''], quotaBytes });
+let pageCount = 0;
+
+async function openTab(options: OpenOptions): Promise<Store> {
+  const tab = await openPage({ name: `refusals ${pageCount}`, ...options });
+  later(() => tab.close());
+  return tab;
+}
+
+const inNode = (options: OpenOptions): Promise<Store> => openStore({ storage: 'memory', role: 'leaf', ...options });
+
+const DEVICES = {
+  'a leaf in Node': inNode,
+  'a named space': (options: OpenOptions) =>
+    inNode({
+      ...options,
+      space: 'team',
+      token: issueToken(key, { user: 'ann', spaces: [{ name: 'team', mode: 'write' }] }),
+    }),
+  'a follower tab': async (options: OpenOptions) => (await openTab(options), openTab(options)),
+};
+type Device = keyof typeof DEVICES;
+
+/** The member refuses the value 'bad', a counter beyond 100,000, and everything while it is locked. */
+async function setUp(device: Device, options: UndoOptions = { groupMs: 0 }, quotaBytes?: number) {
+  pageCount++;
+  const lock = { isOn: false };
+  const validate: Rule = ({ type, newValue }) =>
+    !lock.isOn &&
+    !(typeof newValue === 'string' && newValue.startsWith('bad')) &&
+    !(type === 'counter' && Math.abs(Number(newValue)) > 100_000);
+  const { member, proxy } = await openProxied({ key, validate, pace: QUICK, spaces: spacesOption() });
+  if (device === 'a named space') await member.spaces.enable({ copies: 1 });
+  const store = await DEVICES[device]({ join: [proxy.url], token: tokenOf('ann', quotaBytes) });
+  /** The second call waits for what the history writes after the first. */
+  const settle = async (): Promise<void> => {
+    for (const _ of [1, 2]) await store.synced();
+  };
+  await settle();
+  const history = undoHistory(store, options);
+  const refused = async (write: () => unknown): Promise<void> => {
+    await settle();
+    lock.isOn = true;
+    await write();
+    await settle();
+    lock.isOn = false;
+  };
+  return { member, store, history, settle, refused };
+}
+
+const todosNamed = (name: string) =>
+  defineCollection(name, { title: field<number>(), votes: counter(), tags: set<number>() }, { isOrdered: true });
+
+/** The data of one story. `pick` is 0 or 1, and `value` is different for each write. */
+function dataOf(store: Store, name: string) {
+  const rows = collection(store, todosNamed(name));
+  const [map, list, count] = [store.map(`${name}:m`), store.list(`${name}:l`), store.counter(`${name}:n`)];
+  const setOf = (pick: number) => store.set(`${name}:s`, { wins: pick ? 'on' : 'off' });
+  const flagOf = (pick: number) => store.flag(`${name}:f`, { wins: pick ? 'on' : 'off' });
+  const writes: Record<string, (pick: number, value: number) => unknown> = {
+    setValue: (pick, value) => map.set(`${pick}`, value),
+    unsetValue: (pick) => map.delete(`${pick}`),
+    addToggle: (pick) => [setOf(pick).add('x'), flagOf(pick).disable()],
+    removeToggle: (pick) => [setOf(pick).remove('x'), flagOf(pick).enable()],
+    addCount: (pick, value) => count.add(pick ? value : -value),
+    resetCount: () => count.reset(),
+    insertItem: (pick, value) => list.insert(pick, value),
+    setItem: (pick, value) => list.length > pick && list.set(pick, value),
+    moveItem: (pick) => list.length > 1 && list.move(pick, pick ? 0 : -1),
+    deleteItem: (pick) => list.delete(pick),
+    insertRow: (pick, value) =>
+      rows.get(`${pick}`) ?? rows.insert({ id: `${pick}`, title: value, votes: 1, tags: [0] }),
+    editRow: (pick, value) => rows.update(`${pick}`, { title: value, tags: [value], votes: { add: 1 } }),
+    moveRow: (pick) => rows.move(`${pick}`, { after: null }),
+    deleteRow: (pick) => rows.delete(`${pick}`),
+  };
+  const shown = (): unknown => ({
+    mark: store.register(`${name}:mark`).get(),
+    map: map.toObject(),
+    toggles: [0, 1].flatMap((pick) => [setOf(pick).has('x'), flagOf(pick).get()]),
+    count: count.get(),
+    list: [...list],
+    rows: rows.query().get(),
+  });
+  /** Every write changes the mark too, so that it is a step. A bad mark gets the batch refused. */
+  const write = (what: string, pick: number, value: number, isBad: boolean): unknown =>
+    store.batch(() => [
+      store.register(`${name}:mark`).set(isBad ? `bad ${value}` : value),
+      writes[what]?.(pick, value),
+    ]);
+  return { names: Object.keys(writes), shown, write };
+}
+
+/** A story is about one kind of data, or about all of them, so that its writes meet often. */
+function storyFor(store: Store) {
+  const { names } = dataOf(store, 'names');
+  return fc.constantFrom(/./, /Value|Toggle/, /Count/, /Item/, /Row/).chain((kind) => {
+    const write = fc.constantFrom(...names.filter((name) => kind.test(name)));
+    const what = fc.oneof({ weight: 3, arbitrary: write }, fc.constantFrom('undo', 'undo', 'redo'));
+    const isRefused = fc.constantFrom(false, false, true);
+    return fc.array(fc.record({ what, pick: fc.nat(1), isRefused }), { maxLength: 14, size: 'max' });
+  });
+}
+
+describe.each(Object.keys(DEVICES) as Device[])('on %s', { timeout: 120_000 }, (device) => {
+  test('undo and redo pass through exactly the accepted states', async () => {
+    const { store, history, settle, refused } = await setUp(device);
+    let value = 0;
+    const property = fc.asyncProperty(storyFor(store), async (steps) => {
+      history.clear();
+      const { shown, write } = dataOf(store, `story${++value}`);
+      const states = [shown()];
+      let at = 0;
+      const undoAll = steps.map(() => ({ what: 'undo', pick: 0, isRefused: false }));
+      for (const { what, pick, isRefused } of [...steps, ...undoAll]) {
+        const isRevert = what === 'undo' || what === 'redo';
+        const act = (): unknown => (isRevert ? history[what]() : write(what, pick, ++value, false));
+        if (isRefused) await refused(act);
+        else await act();
+        if (!isRevert) states.splice(at + 1, Infinity, ...(isRefused ? [] : [shown()]));
+        if (!isRefused) at = Math.max(0, Math.min(at + (what === 'undo' ? -1 : 1), states.length - 1));
+        expect([history.canUndo.get(), history.canRedo.get()]).toEqual([at > 0, at < states.length - 1]);
+        expect(shown()).toEqual(states[at]);
+        for (const { id } of refusedWrites(store).get()) void refusedWrites(store).dismiss(id);
+      }
+      await settle();
+    });
+    await fc.assert(property, { numRuns: runs(15) });
+  });
+});
+
+test("somebody else's refused write leaves this user's steps as they are", async () => {
+  const { member, store, history, settle } = await setUp('a leaf in Node');
+  await store.batch(() => [store.register('r').set(1), store.counter('n').add(2), store.set('s').add('x')]);
+  await settle();
+  const other = await openLeaf(member.address, { token: tokenOf('bob') });
+  await other.batch(() => [other.register('r').set('bad'), other.counter('n').reset(), other.set('s').clear()]);
+  await until(() => other.register('r').get() === 1);
+  await settle();
+  await history.undo();
+  expect([store.register('r').get(), store.counter('n').get(), store.set('s').size]).toEqual([undefined, 0, 0]);
+});
+
+test('an undo that exceeds the quota stays on the stack, and works once there is room', async () => {
+  const { member, store, history, settle } = await setUp('a leaf in Node', { groupMs: 0 }, 1_500);
+  const text = 'x'.repeat(1_000);
+  await store.register('mine').set(text);
+  await store.delete('mine');
+  await settle();
+  await member.register('theirs').set(text);
+  await history.undo();
+  await until(() => !history.canRedo.get() && !store.has('mine'));
+  await member.delete('theirs');
+  await history.undo();
+  await settle();
+  expect(member.register('mine').get()).toBe(text);
+});
