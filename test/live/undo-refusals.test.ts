@@ -156,6 +156,9 @@ test("somebody else's refused write leaves this user's steps as they are", async
   const other = await openLeaf(member.address, { token: tokenOf('bob') });
   await other.batch(() => [other.register('r').set('bad'), other.counter('n').reset(), other.set('s').clear()]);
   await until(() => other.register('r').get() === 1);
+  // The corrections arrive no later than this.
+  await member.flag('corrected').enable();
+  await until(() => store.has('corrected'));
   await settle();
   await history.undo();
   expect([store.register('r').get(), store.counter('n').get(), store.set('s').size]).toEqual([undefined, 0, 0]);

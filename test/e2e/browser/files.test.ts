@@ -98,7 +98,8 @@ test.skipIf(command === undefined)('undo brings a file back in any tab, and pass
   later(site.close);
   const listen = { host: '127.0.0.1', port: 0, cors: [site.origin] };
   const validate: OpenOptions['validate'] = ({ newValue }) => newValue !== 'bad';
-  const { member, proxy } = await openProxied({ listen, validate, pace: 'lan', detector: 'lan' });
+  const { member, proxy } = await openProxied({ key: generateKey(), listen, validate, pace: 'lan', detector: 'lan' });
+  const options = { join: [proxy.url], token: await member.createToken({ name: 'page', mode: 'write' }) };
   const browser = new Profile(command as string);
   later(() => browser.end());
   await browser.start();
@@ -107,8 +108,8 @@ test.skipIf(command === undefined)('undo brings a file back in any tab, and pass
     await filesOf(member).put(key, bytes);
     const tab = await openTab(browser, site);
     const sizes = await tab.evaluate(
-      async ([url, given]: [string, string]) => {
-        const opened = await hearsay.open({ join: [url] });
+      async ([opening, given]: [OpenOptions, string]) => {
+        const opened = await hearsay.open(opening);
         const [own, history] = [hearsay.filesOf(opened), hearsay.undoHistory(opened, { groupMs: 0 })];
         Object.assign(globalThis, { files: own });
         while (!opened.has(given)) await new Promise((resolve) => setTimeout(resolve, 10));
@@ -122,7 +123,7 @@ test.skipIf(command === undefined)('undo brings a file back in any tab, and pass
         await own.uploaded();
         return seen;
       },
-      [proxy.url, key] as [string, string],
+      [options, key] as [OpenOptions, string],
     );
     expect(sizes).toEqual([5, bytes.length]);
     expect([await digestIn(tab, key), await digestOfBlob(await filesOf(member).get(key))]).toEqual([
