@@ -35,7 +35,7 @@ const NULL: ByFile = {
   'node.ts': ['this.spans'],
   'progress.ts': ['links.parking', 'roleHooks.wallClock'],
   'quorum.ts': ['this.#parts.spans'],
-  'receiver.ts': ['this.#leafTrust'],
+  'receiver.ts': ['this.#leafParts'],
   'round.ts': ['this.#paths', 'this.#alivePaths', 'this.#whole'],
   'sender.ts': ['this.answers'],
   'status.ts': ['this.#parts.wallClock'],

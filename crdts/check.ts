@@ -26,6 +26,16 @@ export function checkRecord({ path, entries, isPartial }: SentRecord): void {
   }
 }
 
+/** Like `checkRecord`, but returns the result. */
+export function isWellFormed(record: SentRecord): boolean {
+  try {
+    checkRecord(record);
+    return true;
+  } catch {
+    return false;
+  }
+}
+
 /** Fast path for the most common record, a register with an ASCII key. Parsing the path takes twenty times as long. */
 const PLAIN_REGISTER = /^0[\x02-\x7f]*\0r$/;
 

@@ -40,6 +40,8 @@ const RESTS = 64;
 const AGREES = 128;
 const READS_SPACES = 256;
 const HAS_SPACES = 512;
+const READS_UPLOADS = 4096;
+const JUDGES = 8192;
 const KEEPS_REFUSALS = 1024;
 
 const CODES = {
@@ -73,6 +75,7 @@ const CODES = {
   arrived: 28,
   linked: 29,
   refusal: 30,
+  upload: 31,
 } as const satisfies Record<Message['type'], number>;
 
 export const MESSAGE_TYPES = Object.keys(CODES) as readonly Message['type'][];
@@ -104,6 +107,8 @@ function itemsOf(m: Message): unknown[] {
           (m.agrees ? AGREES : 0) +
           (m.readsSpaces ? READS_SPACES : 0) +
           (m.hasSpaces ? HAS_SPACES : 0) +
+          (m.readsUploads ? READS_UPLOADS : 0) +
+          (m.judges ? JUDGES : 0) +
           (m.readsPartial ? READS_PARTIAL : 0) +
           (m.hasKeys ? HAS_KEYS : 0) +
           (m.keepsRefusals ? KEEPS_REFUSALS : 0) +
@@ -124,6 +129,8 @@ function itemsOf(m: Message): unknown[] {
       return [m.shard, m.told];
     case 'records':
       return [m.shard, m.told, m.records];
+    case 'upload':
+      return [m.shard, m.told, m.acked, m.unsent, m.heads, m.records];
     case 'begin':
       return [m.shard, m.told, m.slow, m.acked, m.actors];
     case 'alive':
@@ -291,6 +298,8 @@ function readHello(items: Items): Hello {
     ...((flags & AGREES) !== 0 && { agrees: true }),
     ...((flags & READS_SPACES) !== 0 && { readsSpaces: true }),
     ...((flags & HAS_SPACES) !== 0 && { hasSpaces: true }),
+    ...((flags & READS_UPLOADS) !== 0 && { readsUploads: true }),
+    ...((flags & JUDGES) !== 0 && { judges: true }),
     ...((flags & HAS_KEYS) !== 0 && { hasKeys: true }),
     ...((flags & KEEPS_REFUSALS) !== 0 && { keepsRefusals: true }),
     ...((flags & READS_SKETCHES) !== 0 && { readsSketches: true }),
@@ -323,6 +332,16 @@ function read(type: Message['type'], items: Items): Message {
       return { type, shard: items.count(), told: items.bytes() };
     case 'records':
       return { type, shard: items.count(), told: items.bytes(), records: items.bytes() };
+    case 'upload':
+      return {
+        type,
+        shard: items.count(),
+        told: items.bytes(),
+        acked: items.count(),
+        unsent: items.bytes(),
+        heads: items.bytes(),
+        records: items.bytes(),
+      };
     case 'begin':
       return {
         type,

@@ -88,6 +88,10 @@ export interface Hello {
   readonly agrees?: true;
   /** The sender is a member that understands the messages of spaces (spaces.ts). */
   readonly readsSpaces?: true;
+  /** The sender is a member that understands `Upload`. */
+  readonly readsUploads?: true;
+  /** The sender is a member that applies write rules or a quota to the receiver's writes. */
+  readonly judges?: true;
   /** The sender knows that spaces are enabled. */
   readonly hasSpaces?: true;
   /** Only with `isLone`: the sender holds keys, which would be merged into the cluster that it joins. */
@@ -137,6 +141,19 @@ export interface Records {
   readonly type: 'records';
   readonly shard: number;
   readonly told: Uint8Array;
+  readonly records: Uint8Array;
+}
+
+/** A leaf's own writes, as whole batches in the order of writing (src/sync/upload/format.ts). */
+export interface Upload {
+  readonly type: 'upload';
+  readonly shard: number;
+  readonly told: Uint8Array;
+  /** The last sequence number that the leaf had seen acknowledged. If a later message was refused, so is this one. */
+  readonly acked: number;
+  /** The leaf's events from the first batch on. */
+  readonly unsent: Uint8Array;
+  readonly heads: Uint8Array;
   readonly records: Uint8Array;
 }
 
@@ -407,6 +424,7 @@ export type Message =
   | Entries
   | Told
   | Records
+  | Upload
   | Begin
   | Alive
   | Complete

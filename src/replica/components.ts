@@ -26,6 +26,7 @@ import { Presence } from '../sync/presence.ts';
 import type { Intake } from '../sync/receiver.ts';
 import { ReplicationBacklog } from '../sync/replication-backlog.ts';
 import { Tombstones } from '../sync/tombstones.ts';
+import { History, HISTORY_BYTES_MAX } from '../sync/upload/history.ts';
 import { allMembers } from './all-members.ts';
 import { Batches, WatchedStore } from './batches.ts';
 import { Comparing } from './comparing.ts';
@@ -155,8 +156,13 @@ export class Components extends Inputs {
 
   // ---------------------------------------------------------------- the data
 
+  readonly #historyBytes = this.options.historyBytes ?? HISTORY_BYTES_MAX;
+  /** Null on a member. */
+  readonly history =
+    this.options.role === 'leaf' && this.#historyBytes > 0 ? new History(this.core, this.#historyBytes) : null;
   readonly writing: Writing = new Writing({
     core: this.core,
+    history: this.history,
     now: () => this.now,
     takeWriterId: () => this.roleHooks.takeWriterId(),
     written: (path, dot) => this.events.written(path, dot),
@@ -164,6 +170,7 @@ export class Components extends Inputs {
   readonly replicationBacklog = new ReplicationBacklog(this.core);
   readonly holding: Holding = new Holding({
     core: this.core,
+    history: this.history,
     replicationBacklog: this.replicationBacklog,
     hangUp: this.hangUp,
     ensureActor: this.#ensureActor,
@@ -194,6 +201,7 @@ export class Components extends Inputs {
     links: this.links,
     tombstones: this.tombstones,
     writing: this.writing,
+    history: this.history,
     shown: (path, row) => this.removals.notes.shown(path, row),
     isEphemeral: this.options.isEphemeral ?? false,
     baseIntervals: this.options.baseIntervals,
@@ -283,6 +291,7 @@ export class Components extends Inputs {
     liveness: this.liveness,
     name: this.options.name,
     nonce: this.#nonce,
+    judges: (link) => this.roleHooks.rules?.applyTo(link.proven?.grant ?? null) === true,
     effect: this.effect,
     met: (link, hello) => this.events.met(link, hello),
     parted: (link) => this.events.closed(link),

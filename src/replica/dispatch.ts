@@ -83,6 +83,7 @@ function handle(parts: Components, peer: Peer, message: Message, number: number,
       parts.requests.aliveListed();
       return takeData(parts, peer, message, number);
     case 'records':
+    case 'upload':
     case 'begin':
     case 'complete':
       return takeData(parts, peer, message, number);

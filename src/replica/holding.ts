@@ -37,6 +37,7 @@ import { bothOf, eitherOf, holdsAll, type Prefixes } from '../cluster/prefixes.t
 import type { Core, Now } from '../sync/core.ts';
 import type { ReplicationBacklog } from '../sync/replication-backlog.ts';
 import type { Link } from '../sync/link.ts';
+import type { History } from '../sync/upload/history.ts';
 import { FINAL, LACKING, UNCHECKED, Withholding } from './withholding.ts';
 
 /** Prefixes per leaf. Every record is checked against each of them, here and on members. */
@@ -50,6 +51,7 @@ const CHANGED = ['PrefixesChanged', 'This leaf changed its prefixes.'] as const;
 
 export interface HoldingParts {
   readonly core: Core;
+  readonly history: History | null;
   readonly replicationBacklog: ReplicationBacklog;
   readonly hangUp: (link: Link, code: string, reason: string) => void;
   /** Writes this node's record as a new event. */
@@ -135,6 +137,7 @@ export class Holding {
       const isNew = identity.cluster === null;
       this.#letAllGo();
       this.withholding.withhold(engine.clock, isKept, isNew ? FINAL : UNCHECKED);
+      this.#parts.history?.withhold(isKept);
       if (!isNew) this.withholding.owe();
       this.#wanted = bothOf(this.#wanted, granted);
       this.#leaving = before;
@@ -241,6 +244,7 @@ export class Holding {
     this.withholding.check(link, LACKING);
     const paths = this.withholding.withhold(link.peer.behind, this.#parts.mayTell, LACKING);
     if (paths.length === 0) return false;
+    this.#parts.history?.withhold(this.#parts.mayTell);
     this.#meetAnew();
     this.withholding.owe();
     this.#disown();

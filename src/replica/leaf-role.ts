@@ -1,11 +1,13 @@
-/** The role of a leaf (role.ts). A leaf serves nobody. It reuses a writer id, and keeps its refused writes. */
+/** The role of a leaf (role.ts). It serves nobody. It uploads its batches, keeps the refused ones, and reuses a writer id. */
 import type { SentRecord } from '../../crdts/record.ts';
 import type { FailureDetector } from '../cluster/detector.ts';
 import type { WriterId } from '../cluster/identity.ts';
+import type { Answers } from '../sync/answers.ts';
 import type { Core } from '../sync/core.ts';
 import type { Link } from '../sync/link.ts';
 import { type Intake, Receiver } from '../sync/receiver.ts';
 import { Sender } from '../sync/sender.ts';
+import type { Uploads } from '../sync/upload/upload.ts';
 import { OwnWriterId } from './own-writer-id.ts';
 import type { Peer } from './peer.ts';
 import { RefusalInbox } from './refusal-inbox.ts';
@@ -21,11 +23,15 @@ export class LeafRole implements RoleHooks {
   readonly expiryTurns = null;
   readonly wallClock: WallClock | null = null;
   readonly writerIds = null;
+  /** Null in a web page, which answers no reads. */
+  protected readonly answers: typeof Answers | null = null;
   readonly #core: Core;
+  readonly #uploads: Uploads | null;
   readonly #writerId: OwnWriterId;
 
   constructor(parts: RoleParts) {
     this.#core = parts.core;
+    this.#uploads = parts.history && { history: parts.history, judge: null };
     this.#writerId = new OwnWriterId(parts);
     this.refusals = new RefusalInbox(parts.core);
     this.refusals.open();
@@ -37,7 +43,7 @@ export class LeafRole implements RoleHooks {
   }
 
   newPeer(link: Link, intake: Intake, nowMs: number): Peer {
-    const sender = new Sender(this.#core, link, nowMs, null);
+    const sender = new Sender(this.#core, link, nowMs, this.answers, this.#uploads);
     return { link, sender, receiver: new Receiver(this.#core, link, intake, null), traces: null };
   }
 
@@ -63,7 +69,12 @@ export class LeafRole implements RoleHooks {
     else for (const link of this.#core.links.values()) this.#writerId.ask(link);
   }
 
+  sweep(): void {
+    this.#uploads?.history.sweep();
+  }
+
   closing(): void {
+    this.sweep();
     this.#writerId.end();
   }
 
@@ -93,5 +104,4 @@ export class LeafRole implements RoleHooks {
   changed(): void {}
   sendTrace(): void {}
   makeBase(): void {}
-  sweep(): void {}
 }

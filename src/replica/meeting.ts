@@ -78,6 +78,8 @@ export interface MeetingParts {
   readonly name: string;
   /** 8 bytes that identify this process, to distinguish a connection to itself from one to a copy. */
   readonly nonce: string;
+  /** Whether this node would judge the writes of a leaf on this link. */
+  readonly judges: (link: Link) => boolean;
   readonly effect: (effect: Effect) => void;
   /** Called when the peer is identified and the link is accepted. */
   readonly met: (link: Link, hello: Hello) => void;
@@ -132,7 +134,8 @@ export class Meeting {
       readsSketches: true,
       readsPartial: true,
       rests: true,
-      ...(role === 'member' && { agrees: true, readsSpaces: true }),
+      ...(role === 'member' && { agrees: true, readsSpaces: true, readsUploads: true }),
+      ...(this.#parts.judges(link) && { judges: true }),
       ...(role === 'leaf' && { keepsRefusals: true }),
       ...(identity.hasSpaces && { hasSpaces: true }),
       ...(introduction.isLone && this.#hasKeys() && { hasKeys: true }),
@@ -172,6 +175,8 @@ export class Meeting {
       readsGone: hello.readsGone === true,
       readsSketches: hello.readsSketches === true,
       readsPartial: hello.readsPartial === true,
+      readsUploads: hello.readsUploads === true,
+      judges: hello.judges === true,
       keepsRefusals: hello.keepsRefusals === true,
     };
     const refused = this.#parts.leaves.admit(link);

@@ -22,6 +22,7 @@ import { SecondHop } from '../sync/second-hop.ts';
 import { Sender } from '../sync/sender.ts';
 import { assign } from '../sync/shared-delivery.ts';
 import { Traces } from '../sync/traces.ts';
+import { receiveUpload } from '../sync/upload/receive.ts';
 import { decodeClock, encodeClock } from '../sync/wire-clock.ts';
 import { BaseMaker, basesOfRound } from './base-maker.ts';
 import { ExpiryTurns } from './expiry-turns.ts';
@@ -72,7 +73,8 @@ export class MemberRole implements RoleHooks {
   newPeer(link: Link, intake: Intake, nowMs: number): Peer {
     const sender = new Sender(this.#core, link, nowMs, Answers);
     const trustOf = (rights: LeafRights): LeafTrust => new LeafTrust(this.#core, link, rights, this.#accounts);
-    const receiver = new Receiver(this.#core, link, intake, trustOf, this.rules.gate(link, intake));
+    const gate = this.rules.gate(link, intake);
+    const receiver = new Receiver(this.#core, link, intake, { trustOf, gate, receiveUpload });
     return { link, sender, receiver, traces: new Traces() };
   }
 

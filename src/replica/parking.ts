@@ -229,6 +229,7 @@ export class Parking implements ParkingHooks {
         return link.isOwed;
       case 'begin':
       case 'records':
+      case 'upload':
       case 'told':
         if (link.isOwed || (message.type === 'begin' && message.slow)) return true;
         return !readClock(link, message.told).intersect(this.#core.engine.clock).isEmpty;

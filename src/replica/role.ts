@@ -16,6 +16,7 @@ import type { Core, Now } from '../sync/core.ts';
 import type { Link } from '../sync/link.ts';
 import type { Intake } from '../sync/receiver.ts';
 import type { Tombstones } from '../sync/tombstones.ts';
+import type { History } from '../sync/upload/history.ts';
 import type { Contents } from './contents.ts';
 import type { ExpiryTurns } from './expiry-turns.ts';
 import type { Links } from './links.ts';
@@ -33,6 +34,8 @@ export interface RoleParts {
   readonly links: Links;
   readonly tombstones: Tombstones;
   readonly writing: Writing;
+  /** Null on a member. */
+  readonly history: History | null;
   readonly shown: RulesParts['shown'];
   /** See `ReplicaOptions`. */
   readonly isEphemeral: boolean;

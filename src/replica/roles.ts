@@ -2,12 +2,8 @@
 import { FailureDetector } from '../cluster/detector.ts';
 import { Answers } from '../sync/answers.ts';
 import type { Core } from '../sync/core.ts';
-import type { Link } from '../sync/link.ts';
-import { type Intake, Receiver } from '../sync/receiver.ts';
-import { Sender } from '../sync/sender.ts';
 import { LeafRole } from './leaf-role.ts';
 import { MemberRole } from './member-role.ts';
-import type { Peer } from './peer.ts';
 import type { RoleMaker, RoleParts } from './role.ts';
 import type { AnyRule } from './rules/rule.ts';
 import { WallClock } from './wall-clock.ts';
@@ -23,6 +19,7 @@ export const roleInNode: RoleMaker = roleInNodeWith([]);
 /** A leaf that also monitors the members and its wall clock, and answers reads. A web page does without that code. */
 class MonitoringLeafRole extends LeafRole {
   override readonly wallClock: WallClock;
+  protected override readonly answers = Answers;
   readonly #core: Core;
 
   constructor(parts: RoleParts) {
@@ -33,10 +30,5 @@ class MonitoringLeafRole extends LeafRole {
 
   override newDetector(self: string): FailureDetector {
     return new FailureDetector(self, this.#core.detector);
-  }
-
-  override newPeer(link: Link, intake: Intake, nowMs: number): Peer {
-    const sender = new Sender(this.#core, link, nowMs, Answers);
-    return { link, sender, receiver: new Receiver(this.#core, link, intake, null), traces: null };
   }
 }

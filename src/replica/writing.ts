@@ -16,9 +16,12 @@ import type { TimedValue } from '../../crdts/records.ts';
 import { HybridTime } from '../../crdts/timestamp.ts';
 import type { WriterId } from '../cluster/identity.ts';
 import type { Core, Now } from '../sync/core.ts';
+import type { History } from '../sync/upload/history.ts';
 
 export interface WritingParts {
   readonly core: Core;
+  /** Null on a member. */
+  readonly history: History | null;
   readonly now: () => Now;
   /** On a leaf: consumes the writer id that a member has offered. Returns null if there is none. */
   readonly takeWriterId: () => WriterId | null;
@@ -50,8 +53,8 @@ export class Writing {
 
   /** Applies one edit. Returns null if the edit had nothing to do. The run must have an actor. */
   apply(edit: Edit, time = this.#time.next(this.#parts.now().wallMs)): Dot | null {
-    const { core, written } = this.#parts;
-    const dot = core.engine.apply(edit, time);
+    const { core, history, written } = this.#parts;
+    const dot = (history ?? core.engine).apply(edit, time);
     if (dot !== null) written(edit.path, dot);
     return dot;
   }
@@ -75,7 +78,7 @@ export class Writing {
     const isLeaf = this.#parts.core.role === 'leaf';
     for (const edit of edits) {
       this.ensureActor();
-      // ⚑ refusal-whole: members recognise a leaf's batch by its timestamp.
+      // ⚑ refusal-whole: the events of a leaf's batch are recognised by their timestamp.
       if (isLeaf) time ??= this.#time.next(this.#parts.now().wallMs);
       const dot = this.apply(isLeaf && edit.path[0] !== SYSTEM ? namingDeleted(edit) : edit, time);
       if (dot !== null) dots = pushed(dots, dot);

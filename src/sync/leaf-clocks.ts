@@ -138,5 +138,10 @@ export function checkNewGaps(clock: Clock, records: readonly SentRecord[]): void
     }
 }
 
+/** Call before adding a range of a leaf's events to `clock`. Throws `ClockTooLarge` if it has too many gaps. */
+export function checkNewRange(clock: Clock, actor: Actor, from: number): void {
+  if (!clock.has(actor, from - 1) && clock.boundsOf(actor).length / 2 >= LOCAL_INTERVALS_MAX) throw clockTooLarge();
+}
+
 const clockTooLarge = (): HearsayError =>
   new HearsayError('ClockTooLarge', 'The leaf is too far ahead of this member. Try again later.');

@@ -13,7 +13,7 @@
  * here. Completing the round would add the deletes to the local clock without any tombstone, so a deleted value that
  * arrived afterwards would never be removed.
  */
-import { Clock } from '../../crdts/clock.ts';
+import { Clock, type DotSet } from '../../crdts/clock.ts';
 import type { Actor } from '../../crdts/dot.ts';
 import type { HeldDot } from '../../crdts/engine.ts';
 import { PARSED_BYTES_A_DOT, SplitRow } from '../../crdts/large-counters.ts';
@@ -28,8 +28,8 @@ import type { Core } from './core.ts';
 import { isBelow } from './watermarks.ts';
 import { checkCausalContext, checkNewGaps, checkScopes, leafClockBytesMax } from './leaf-clocks.ts';
 import type { Link } from './link.ts';
-import { type Accounts, payloadBytesOf, RewriteBudget } from './rewrite-budget.ts';
-import type { Trust } from './trust.ts';
+import { type Accounts, payloadBytesOf, RewriteBudget, VALUE_BYTES_A_DOT } from './rewrite-budget.ts';
+import type { Seen, Trust } from './trust.ts';
 
 /** Dots per record up to which a leaf may add more. For a counter, it limits the dots of one actor and of one message. */
 const LEAF_RECORD_DOTS_MAX = 20_000;
@@ -46,9 +46,6 @@ const LEAF_RECORD_BYTES_MAX = MESSAGE_BYTES_MAX / 2;
 const LEAF_COUNTER_BYTES_MAX = 8 * 2 ** 20;
 /** Dots read from the index at a time. */
 const WALK_DOTS = 2_000;
-
-/** Storing this many bytes of a value again costs as much as a dot. */
-const VALUE_BYTES_A_DOT = 256;
 
 /**
  * Returns the work of changing a whole row, in dots. Of its values, only those that are `kept` are stored again. Reset
@@ -92,16 +89,15 @@ export class LeafTrust implements Trust {
     return held.filter(({ path }) => this.#link.isHeldThere(path) && this.#rights.maySpeakOf(path));
   }
 
-  mayKeep(record: SentRecord, heldCount: number | null): boolean {
-    return !this.#isTooLarge(record, heldCount) && this.#rights.mayKeep(record.path);
+  mayKeep(record: SentRecord, heldCount: number | null, covered: DotSet): boolean {
+    return !this.#isTooLarge(record, heldCount, covered) && this.#rights.mayKeep(record.path);
   }
 
   /**
    * Whether the joined record would exceed the limits for a leaf. Dots that the leaf has replaced do not count. Also
    * charges the leaf for the work on the stored record, which a refusal causes too.
    */
-  #isTooLarge({ path, entries, isPartial }: SentRecord, heldCount: number | null): boolean {
-    const { peer } = this.#link;
+  #isTooLarge({ path, entries, isPartial }: SentRecord, heldCount: number | null, covered: DotSet): boolean {
     const isCounter = path.endsWith('\0c') && !path.startsWith(SYSTEM);
     const dotsMax = isCounter ? LEAF_COUNTER_DOTS_MAX : LEAF_RECORD_DOTS_MAX;
     const added = entries.filter(({ kind }) => kind !== 'omitted');
@@ -120,7 +116,7 @@ export class LeafTrust implements Trust {
     const sent = new Map(entries.map((entry) => [entry.actor + entry.n, entry.kind]));
     const kept = row.entries.filter(({ actor, n }) => {
       const kind = sent.get(actor + n);
-      return kind === 'omitted' || (kind === undefined && !peer.has(actor, n));
+      return kind === 'omitted' || (kind === undefined && !covered.has(actor, n));
     });
     // A join keeps the tombstones that the leaf has replaced. They pile up while a member is away, so their limit is high.
     const tombstones = ofKind(row.entries, 'ghost');
@@ -136,9 +132,9 @@ export class LeafTrust implements Trust {
     );
   }
 
-  affordable(records: SentRecord[]): SentRecord[] {
+  affordable(records: SentRecord[], ahead: Clock): SentRecord[] {
     const { engine } = this.#core;
-    const wide = WideContext.of(records, this.#link.peer.ahead, engine.clock);
+    const wide = WideContext.of(records, ahead, engine.clock);
     if (wide === null) return records;
     const { intervalCount } = wide.dots;
     const paid = new Set(['']);
@@ -157,20 +153,20 @@ export class LeafTrust implements Trust {
     checkNewGaps(this.#core.engine.clock, records);
   }
 
-  join(records: readonly SentRecord[]): void {
+  join(records: readonly SentRecord[], seen?: Seen): void {
     const { engine } = this.#core;
-    const { peer } = this.#link;
+    const { covered, ahead } = seen ?? { covered: this.#link.peer, ahead: this.#link.peer.ahead };
     const isOperation = ({ path }: SentRecord): boolean => path.startsWith(OPERATIONS);
     const all = records.filter(isOperation);
     const operations = all.filter(({ path }) => !path.startsWith(NOTICES));
     const others = all.length === 0 ? records : records.filter((record) => !isOperation(record));
-    engine.receive(others, peer, peer.ahead, WideContext.of(others, peer.ahead, engine.clock));
-    if (operations.length < all.length) engine.receive(this.#dismissalsIn(all), peer, new Clock());
+    engine.receive(others, covered, ahead, WideContext.of(others, ahead, engine.clock));
+    if (operations.length < all.length) engine.receive(this.#dismissalsIn(all), covered, new Clock());
     if (operations.length === 0) return;
     // ⚑ leaf-names: a leaf is not sent other nodes' operation records. Joining with its whole clock or its causal
     // context would remove them from the members.
     const bare = operations.map(({ path, entries }) => ({ path, entries, causalContext: null }));
-    engine.receive(bare, this.#rights.ownIn(peer), this.#rights.ownOf(peer.ahead));
+    engine.receive(bare, this.#rights.ownIn(covered), this.#rights.ownOf(ahead));
   }
 
   /** A leaf may delete its own notices. Anything else that it says about notices is ignored. */

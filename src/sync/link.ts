@@ -42,6 +42,9 @@ export interface PeerInfo {
   readonly readsSketches: boolean;
   /** See `Hello.readsPartial`. */
   readonly readsPartial: boolean;
+  /** See `Hello.readsUploads` and `Hello.judges`. */
+  readonly readsUploads: boolean;
+  readonly judges: boolean;
   /** See `Hello.keepsRefusals`. */
   readonly keepsRefusals: boolean;
 }

@@ -12,8 +12,8 @@
  *
  * ⚑ one-instant: a message's records, and the local clock that is sent with them, are read in one synchronous step.
  *
- * Other modules decide what to send: pushes (sender.ts), anti-entropy rounds (round.ts) and answers to reads
- * (answers.ts).
+ * Other modules decide what to send: pushes (sender.ts), anti-entropy rounds (round.ts), answers to reads
+ * (answers.ts) and a leaf's uploads (upload/).
  */
 import { Writer } from '../../crdts/bytes.ts';
 import { documentsAt } from '../../crdts/chunk-path.ts';
@@ -180,8 +180,7 @@ export class Outbox {
     const dots = new Clock();
     for (const { entries } of records)
       for (const { kind, actor, n } of entries) if (kind !== 'omitted') dots.add(actor, n);
-    this.dots.addAll(dots);
-    this.#say({ type: 'records', shard, told: advertised, records: writer.view() }, dots, isPush, null);
+    this.sendDots({ type: 'records', shard, told: advertised, records: writer.view() }, dots, isPush);
     for (const record of records) this.#onSent(record, nowMs);
   }
 
@@ -194,6 +193,12 @@ export class Outbox {
   /** Sends a data message. Once the peer acknowledges it, the peer's clock contains `target`. */
   send(message: Message, target: Clock | null = null): void {
     this.#say(message, new Clock(), false, target);
+  }
+
+  /** Sends a message that gives the peer these dots. */
+  sendDots(message: Message, dots: Clock, isPush: boolean): void {
+    this.dots.addAll(dots);
+    this.#say(message, dots, isPush, null);
   }
 
   #say(message: Message, dots: Clock, isPush: boolean, target: Clock | null): void {
@@ -248,7 +253,14 @@ export class Outbox {
 }
 
 /** Uses a literal because V8 takes microseconds to build a spread with overwritten fields. */
-const omitted = ({ actor, n, time }: Entry): Entry => ({ actor, n, time, kind: 'omitted', expires: 0, body: NO_BYTES });
+export const omitted = ({ actor, n, time }: Pick<Entry, 'actor' | 'n' | 'time'>): Entry => ({
+  actor,
+  n,
+  time,
+  kind: 'omitted',
+  expires: 0,
+  body: NO_BYTES,
+});
 
 /**
  * Splits records into portions of one message each; usually there is one. A record too large for one message is split,

@@ -26,7 +26,7 @@
  * still hold them.
  */
 import { Reader, refuseUnless, toByteString } from '../../crdts/bytes.ts';
-import { checkRecord } from '../../crdts/check.ts';
+import { isWellFormed } from '../../crdts/check.ts';
 import { documentsAt } from '../../crdts/chunk-path.ts';
 import { Clock } from '../../crdts/clock.ts';
 import type { Actor } from '../../crdts/dot.ts';
@@ -44,6 +44,7 @@ import {
   type Complete,
   type Copies,
   type Records,
+  type Upload,
 } from '../protocol/messages.ts';
 import { unreachable } from '../protocol/unreachable.ts';
 import type { Core } from './core.ts';
@@ -51,7 +52,9 @@ import { inActorOrder, readGone } from './gone.ts';
 import { readClock } from './leaf-clocks.ts';
 import type { Link } from './link.ts';
 import { decodeClock, encodeClock } from './wire-clock.ts';
-import { MemberTrust, type Trust } from './trust.ts';
+import { MemberTrust, type Seen, type Trust } from './trust.ts';
+import type { Batch } from './upload/format.ts';
+import type { UploadParts } from './upload/receive.ts';
 import { checkWeight } from './weight.ts';
 
 /** Intervals used to remember the dots sent in a full round. The sender is asked again about dots beyond this limit. */
@@ -96,19 +99,21 @@ export interface Intake {
   copied(link: Link, records: readonly SentRecord[]): void;
 }
 
+/** Joins records. `mayBeRefused` is true if the peer may not learn of that from the acknowledgement. */
+export type Apply = (records: readonly SentRecord[], mayBeRefused?: boolean) => void;
+
 /** On a member: applies the write rules to one link's stream (src/replica/rules/gate.ts). */
 export interface Gate {
+  /** Whether write rules or a quota apply to the peer. */
+  readonly isJudged: boolean;
   /** Called when the clocks have been compared. */
   compared(): void;
   /** The number of held dots at a path, or null if the peer's writes are not judged. */
   heldCountAt(path: Path): number | null;
   /** Takes a message's records. It passes to `apply` those that need no verdict, and may hold the others. */
-  records(
-    records: readonly SentRecord[],
-    number: number,
-    bytes: number,
-    apply: (records: readonly SentRecord[], mayBeRefused?: boolean) => void,
-  ): void;
+  records(records: readonly SentRecord[], number: number, bytes: number, apply: Apply): void;
+  /** Joins or reverts a whole batch at once. Returns false if it is postponed. */
+  batch(batch: Batch, seen: Seen, apply: Apply): boolean;
   /** Decides about all held records. Returns false if the round must fail because some were postponed. */
   mayComplete(target: Clock, acked: number): boolean;
   /** Decides about the dead dots of a full round. Returns false if the round must fail. */
@@ -117,7 +122,15 @@ export interface Gate {
   acknowledge(number: number, isRefused: boolean): void;
 }
 
-type NewTrust = (rights: LeafRights) => Trust;
+/** What a receiver needs on a member. */
+export interface LeafParts {
+  readonly trustOf: (rights: LeafRights) => Trust;
+  readonly gate: Gate;
+  /** Returns false if the message is refused (upload/receive.ts). */
+  readonly receiveUpload: (parts: UploadParts, message: Upload) => boolean;
+}
+
+type DataMessage = Records | Upload | Begin | Alive | AliveRange | Complete | Copies;
 
 export class Receiver {
   readonly gate: Gate | undefined;
@@ -131,16 +144,18 @@ export class Receiver {
   /** Bytes received since the last `arrived` message. */
   #silentBytes = 0;
   #round: Round | null = null;
-  readonly #leafTrust: NewTrust | null;
+  /** ⚑ upload-order: an upload was refused, and the leaf may not know yet. */
+  #isBlocked = false;
+  readonly #leafParts: LeafParts | null;
   #chosenTrust: Trust | null = null;
 
-  /** `leafTrust` is null if no leaf can connect to this node. */
-  constructor(core: Core, link: Link, intake: Intake, leafTrust: NewTrust | null, gate?: Gate) {
-    this.gate = gate;
+  /** `leafParts` is null if no leaf can connect to this node. */
+  constructor(core: Core, link: Link, intake: Intake, leafParts: LeafParts | null) {
+    this.gate = leafParts?.gate;
     this.#core = core;
     this.#link = link;
     this.#intake = intake;
-    this.#leafTrust = leafTrust;
+    this.#leafParts = leafParts;
   }
 
   get hasRound(): boolean {
@@ -151,14 +166,16 @@ export class Receiver {
   get #trust(): Trust {
     const { rights } = this.#link;
     return (this.#chosenTrust ??=
-      rights === null || this.#leafTrust === null ? new MemberTrust(this.#core, this.#link) : this.#leafTrust(rights));
+      rights === null || this.#leafParts === null
+        ? new MemberTrust(this.#core, this.#link)
+        : this.#leafParts.trustOf(rights));
   }
 
   /** Processes a data message. `number` is its sequence number on the link. */
-  take(message: Records | Begin | Alive | AliveRange | Complete | Copies, number: number): void {
+  take(message: DataMessage, number: number): void {
     this.#number = number;
     this.#take(message);
-    if (message.type === 'records') this.#tellArrived(message.records.length);
+    if (message.type === 'records' || message.type === 'upload') this.#tellArrived(message.records.length);
     else this.#before = number;
   }
 
@@ -175,10 +192,12 @@ export class Receiver {
     link.sayNow({ type: 'arrived', upTo: this.#number });
   }
 
-  #take(message: Records | Begin | Alive | AliveRange | Complete | Copies): void {
+  #take(message: DataMessage): void {
     switch (message.type) {
       case 'records':
         return this.#records(message);
+      case 'upload':
+        return this.#upload(message);
       case 'begin':
         return this.#begin(message);
       case 'alive':
@@ -197,19 +216,15 @@ export class Receiver {
   #records(message: Records): void {
     checkWeight(message.records, this.#trust.causalContextBytesMax);
     const all = readRecords(new Reader(message.records), PATH_BYTES_MAX, true);
-    let good = this.#goodOf(all).map((each) => (each.isPartial ? withChainContext(each) : each));
-    good = this.#trust.affordable(good);
+    let good = (this.#isBlocked ? [] : this.#goodOf(all)).map((each) =>
+      each.isPartial ? withChainContext(each) : each,
+    );
+    good = this.#trust.affordable(good, this.#link.peer.ahead);
     const isRefused = good.length < all.length;
     // ⚑ document-whole: the refused record may be part of a document.
     if (isRefused) good = good.filter(({ path }) => documentsAt(path) === null);
     this.#trust.checkRecords(good);
-    const apply = (records: readonly SentRecord[], mayBeRefused = isRefused): void => {
-      this.#intake.arriving(records);
-      // The peer concludes nothing from a partly refused frame, so the accepted dots must be advertised to it.
-      if (mayBeRefused) this.#trust.join(records);
-      else this.#intake.from(this.#link, () => this.#trust.join(records));
-      this.#intake.taken(this.#link, records);
-    };
+    const apply: Apply = (records, mayBeRefused = isRefused) => this.#apply(records, mayBeRefused);
     if (this.gate) this.gate.records(good, this.#number, message.records.length, apply);
     else apply(good);
     const round = this.#round;
@@ -223,6 +238,36 @@ export class Receiver {
     this.#acknowledge(isRefused);
   }
 
+  #apply(records: readonly SentRecord[], mayBeRefused: boolean, seen?: Seen): void {
+    this.#intake.arriving(records);
+    this.#learn(mayBeRefused, () => this.#trust.join(records, seen));
+    this.#intake.taken(this.#link, records);
+  }
+
+  /** The peer concludes nothing from a partly refused frame, so the accepted dots must be advertised to it. */
+  #learn(mayBeRefused: boolean, work: () => void): void {
+    if (mayBeRefused) work();
+    else this.#intake.from(this.#link, work);
+  }
+
+  #upload(message: Upload): void {
+    const [link, leafParts] = [this.#link, this.#leafParts];
+    refuseUnless(link.rights !== null && leafParts !== null, 'an upload from a member');
+    const parts: UploadParts = {
+      core: this.#core,
+      link,
+      trust: this.#trust,
+      isJudged: leafParts.gate.isJudged,
+      take: (batch, seen, isOneOfMany) =>
+        leafParts.gate.batch(batch, seen, (records, isOpen = isOneOfMany) => this.#apply(records, isOpen, seen)),
+      complete: (dots, isOneOfMany) => this.#learn(isOneOfMany, () => this.#core.engine.complete(dots)),
+    };
+    this.#isBlocked = !leafParts.receiveUpload(parts, message);
+    if (this.#isBlocked) link.refused = this.#number;
+    if (this.#isBlocked && this.#round !== null) this.#round.isSpoilt = true;
+    this.#acknowledge(this.#isBlocked);
+  }
+
   /** Returns the records of a message that are not refused. */
   #goodOf(all: readonly SentRecord[]): SentRecord[] {
     // Each occurrence of a path would read and write its whole record.
@@ -233,7 +278,10 @@ export class Receiver {
   }
 
   #isGood(record: SentRecord): boolean {
-    if (!this.#trust.mayKeep(record, this.gate?.heldCountAt(record.path) ?? null) || !isWellFormed(record)) {
+    if (
+      !this.#trust.mayKeep(record, this.gate?.heldCountAt(record.path) ?? null, this.#link.peer) ||
+      !isWellFormed(record)
+    ) {
       this.#core.count('refused: record');
       return false;
     }
@@ -246,6 +294,7 @@ export class Receiver {
     const { peer } = this.#link;
     const actors = message.actors === null ? null : readActors(message.actors);
     this.#trust.checkRound(actors);
+    if (message.acked >= this.#link.refused) this.#isBlocked = false;
     const isMeant = (actor: Actor): boolean => actors === null || actors.has(actor);
     if (this.#round !== null) this.#core.count('round: begun before the last was complete');
     this.#round = {
@@ -402,15 +451,6 @@ function heldOf(engine: Engine, dots: Clock): Clock {
   const held = new Clock();
   for (const { actor, n } of indexed) if (dots.has(actor, n)) held.add(actor, n);
   return held;
-}
-
-function isWellFormed(record: SentRecord): boolean {
-  try {
-    checkRecord(record);
-    return true;
-  } catch {
-    return false;
-  }
 }
 
 function filtered(clock: Clock, isMeant: (actor: Actor) => boolean): Clock {

@@ -16,6 +16,8 @@
  * A leaf that is far ahead also pays for each copy of its clock that a record needs (crdts/wide-context.ts). While the
  * balance is negative, those records are refused. The others are accepted and not sent again, so each retry gets further.
  *
+ * An upload pays for the payloads that it sends as differences (upload/format.ts).
+ *
  * The balance belongs to the leaf's node id, so reconnecting does not refill it.
  */
 import type { Path } from '../../crdts/path.ts';
@@ -36,6 +38,8 @@ const PATHS_MAX = 1_000;
 const WALKED_DOTS_A_DOT = 2;
 /** Copying and storing this many intervals of causal context costs as much as a dot. */
 const INTERVALS_A_DOT = 2;
+/** Storing this many bytes of a value again costs as much as a dot. */
+export const VALUE_BYTES_A_DOT = 256;
 /** Leaves whose balance is remembered. */
 const ACCOUNTS_MAX = 1_000;
 
@@ -95,7 +99,15 @@ export class RewriteBudget {
 
   /** Charges for one copy of a causal context. Returns false, and charges nothing, if the copy must be refused. */
   payForCopy(intervalCount: number): boolean {
-    const dots = intervalCount / INTERVALS_A_DOT;
+    return this.#pay(intervalCount / INTERVALS_A_DOT);
+  }
+
+  /** Like `payForCopy`, for storing payloads that the leaf did not send. */
+  payForPayloads(bytes: number): boolean {
+    return this.#pay(bytes / VALUE_BYTES_A_DOT);
+  }
+
+  #pay(dots: number): boolean {
     if (dots <= FREE_DOTS) return true;
     if (this.isSpent) return false;
     this.#spend(dots);

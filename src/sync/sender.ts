@@ -5,6 +5,8 @@
  * - An anti-entropy *round* (round.ts) sends whatever is still missing. One round runs at a time.
  * - An *answer* (answers.ts) sends the records that the peer has asked to read. It takes priority over the other two.
  *
+ * A leaf *uploads* its own writes instead, as whole batches (upload/upload.ts). Its pushes and rounds send the rest.
+ *
  * Rounds are scheduled as follows:
  *
  *     idle ──peer lacks dots for roundDelayMs──▶ round running ──completed──▶ idle
@@ -30,6 +32,7 @@ import type { Link } from './link.ts';
 import { Outbox } from './outbox.ts';
 import { beginRound, type Round } from './round.ts';
 import { sizeOf } from './sizes.ts';
+import { Upload, type Uploads } from './upload/upload.ts';
 
 /** Paths waiting for a push. More are left to the next round, which finds them by their dots. */
 const PENDING_PATHS_MAX = 10_000;
@@ -57,6 +60,9 @@ export class Sender {
   /** The peer's open read requests. */
   readonly answers: Answers | null;
   #isAnswering = false;
+  /** Null on a member. */
+  readonly #upload: Upload | null;
+  #isUploading = false;
   readonly #pending = new Set<Path>();
   #round: Round | null = null;
   /** ⚑ joining-round: paths to send before the running round goes on. */
@@ -78,13 +84,14 @@ export class Sender {
   readonly #context = new Clock();
   #contextEndMs = 0;
 
-  /** `answersTo` is null on a leaf, which does not answer reads. */
-  constructor(core: Core, link: Link, nowMs: number, answersTo: typeof Answers | null) {
+  /** `answersTo` is null in a web page, which does not answer reads. */
+  constructor(core: Core, link: Link, nowMs: number, answersTo: typeof Answers | null, uploads: Uploads | null = null) {
     this.#core = core;
     this.#link = link;
     this.#roundMs = nowMs;
     this.#outbox = new Outbox(core, link, (record, sentMs) => this.#sent(record, sentMs));
     this.answers = answersTo === null ? null : new answersTo(core, link, this.#outbox);
+    this.#upload = uploads && new Upload(core, link, this.#outbox, uploads, (path) => this.#pending.delete(path));
   }
 
   get hasRound(): boolean {
@@ -132,6 +139,8 @@ export class Sender {
     // Reset first, because an answer may throw on a corrupt record.
     this.#isAnswering = false;
     if (this.answers?.isIdle === false) this.#isAnswering = this.answers.advance(now.monoMs);
+    this.#isUploading = this.#upload?.advance(now.monoMs) === false;
+    if (this.#isUploading) return;
     this.#push(now);
     if (this.#isPromptDue) this.#beginPromptly(now);
     if (this.#round === null && now.monoMs >= this.#roundMs) this.#begin(now);
@@ -146,6 +155,7 @@ export class Sender {
   nextMs(): number {
     if (!this.#link.isReady) return Number.POSITIVE_INFINITY;
     if (this.#isAnswering) return 0;
+    if (this.#isUploading) return (this.#upload as Upload).dueMs;
     if (this.#round !== null) return this.#round.nextMs();
     return this.#isMissingSomething() ? this.#roundMs : Number.POSITIVE_INFINITY;
   }
@@ -191,8 +201,8 @@ export class Sender {
   #isMissingSomething(): boolean {
     const { behind } = this.#link.peer;
     if (this.#link.isChannel && !this.#link.unadvertisedWatermarks.isEmpty) return true;
-    // A leaf may be slow to acknowledge a push, and a round for each would triple the messages.
-    if (this.#link.rights !== null && this.#outbox.dots.contains(behind)) return false;
+    // A push to a leaf or an upload may be acknowledged late, and a round for each would triple the messages.
+    if ((this.#link.rights !== null || this.#upload?.isOn) && this.#outbox.dots.contains(behind)) return false;
     return !behind.isEmpty && (this.#walked.isEmpty || !this.#walked.contains(behind));
   }
 
@@ -278,7 +288,9 @@ export class Sender {
       peer.gainedAll(dots);
       if (target !== null) this.#completed(target, now);
     }
-    if (isRefused) this.#abandon(now);
+    if (isRefused) this.#upload?.refused();
+    // A refused upload is retried by itself.
+    if (isRefused && (this.#round !== null || this.#upload?.isOn !== true)) this.#abandon(now);
     if (this.#round === null && this.#roundMs === Number.POSITIVE_INFINITY && !peer.behind.isEmpty)
       this.#roundMs = this.#later(now);
   }

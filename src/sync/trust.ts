@@ -6,13 +6,20 @@
  * If a violation could be an honest leaf's mistake, that record or `complete` message is refused and the stream
  * continues. Any other violation closes the link: the `check…` methods throw `NotPermitted` or `ClockTooLarge`.
  */
-import type { Clock } from '../../crdts/clock.ts';
+import type { Clock, DotSet } from '../../crdts/clock.ts';
 import type { Actor } from '../../crdts/dot.ts';
 import type { HeldDot } from '../../crdts/engine.ts';
 import type { SentRecord } from '../../crdts/record.ts';
 import type { Core } from './core.ts';
 import type { Link } from './link.ts';
 import { CLOCK_BYTES_MAX } from './wire-clock.ts';
+
+/** What the peer had seen when it read some records. */
+export interface Seen {
+  readonly covered: DotSet;
+  /** The part of `covered` that the local clock lacks. */
+  readonly ahead: Clock;
+}
 
 export interface Trust {
   /** Size limit for the causal context of one record. */
@@ -23,15 +30,15 @@ export interface Trust {
   mayAffordFullRound(): boolean;
   /**
    * Returns false to refuse this record without refusing the others in its message. `heldCount` is the number of dots at
-   * its path that wait for the verdict of write rules, or null if the peer's writes are not judged.
+   * its path that wait for the verdict of write rules, or null if the peer's writes are not judged. `covered` is as in `Seen`.
    */
-  mayKeep(record: SentRecord, heldCount: number | null): boolean;
+  mayKeep(record: SentRecord, heldCount: number | null, covered: DotSet): boolean;
   /** Returns the records whose causal context the peer can pay for. The others are refused for now. */
-  affordable(records: SentRecord[]): SentRecord[];
+  affordable(records: SentRecord[], ahead: Clock): SentRecord[];
   /** Called before any of these records is applied. */
   checkRecords(records: readonly SentRecord[]): void;
-  /** Applies records, using the trusted part of the peer's clock as their coverage. */
-  join(records: readonly SentRecord[]): void;
+  /** Applies records, using the trusted part of `seen` as their coverage. It defaults to the peer's clock. */
+  join(records: readonly SentRecord[], seen?: Seen): void;
   /** Called when a round begins. `actors` are the actors that it covers, or null for all. */
   checkRound(actors: ReadonlySet<Actor> | null): void;
   /** Returns the trusted part of the scope of an `alive` message. */

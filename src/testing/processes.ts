@@ -43,6 +43,7 @@ export interface ProcessesOptions {
   readonly create: ReplicaMaker;
   readonly pace: Partial<Pace>;
   readonly baseIntervals?: number;
+  readonly historyBytes?: number | undefined;
   /** How long a batch stays open. `syncMs` is the further time until it is durable. */
   readonly sealMs: number;
   readonly syncMs: number;
@@ -140,6 +141,7 @@ export class Processes {
         grant: node.grant,
         pace: options.pace,
         baseIntervals: options.baseIntervals,
+        historyBytes: options.historyBytes,
         detector,
         removalRecords: SLICE_RECORDS,
         isEphemeral: node.isEphemeral,

@@ -2,6 +2,7 @@
  * Generates random schedules, biased by a profile. A schedule depends only on its seed and profile, so those are enough
  * to reproduce it.
  */
+import { HISTORY_BYTES_MAX } from '../sync/upload/history.ts';
 import type { Operation } from './operations.ts';
 import {
   PACES,
@@ -18,6 +19,9 @@ import type { Schedule, Setup, Step, StepName } from './schedule.ts';
 
 /** One in this many schedules attaches trace context to its writes. */
 const TRACED_SEEDS = 5;
+
+/** Leaves of earlier releases have no history, and a small one overflows. */
+const HISTORY_SIZES = [0, 400, HISTORY_BYTES_MAX, HISTORY_BYTES_MAX];
 
 const WAITS = [0, 1, 2, 5, 10, 20, 40, 100];
 
@@ -92,6 +96,7 @@ class Generator {
       ...(this.#profile.does.session !== undefined && this.#seed % 3 < 2 && { baseIntervals: this.#seed % 3 }),
       // Derived from the seed, because drawing another random number would change every existing seed's schedule.
       ...(this.#seed % TRACED_SEEDS === 0 && { isTraced: true }),
+      historyBytes: Random.of(this.#seed, 11).pick(HISTORY_SIZES),
       ...(this.#profile.verdicts === true ? LIVENESS_STATES : {}),
       ...(this.#profile.areVisits === true && this.#seed % 2 === 0 && { areLeavesFleeting: true }),
     };

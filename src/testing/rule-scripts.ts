@@ -4,11 +4,12 @@ import { addToCounter, resetCounter } from '../../crdts/types/counter.ts';
 import { removeRecord } from '../../crdts/types/register.ts';
 import { refusalsIn } from '../replica/stored-refusals.ts';
 import { failure } from './failure.ts';
-import { BAD, counter, engineOf, register, RULE, RuledCluster, set, TOO_MUCH } from './rules.ts';
+import { BAD, counter, engineOf, register, RULE, RuledCluster, type RuledOptions, set, TOO_MUCH } from './rules.ts';
 import type { SimulatedNode } from './simulated-node.ts';
 import { withRecord } from './tampering.ts';
 
 export { simulateRules } from './rules.ts';
+export { simulateUploads } from './uploads.ts';
 
 const KEY = register('k');
 const ONLY_B = register('b');
@@ -22,9 +23,11 @@ class Stage extends RuledCluster {
   readonly b: SimulatedNode;
   readonly writer: SimulatedNode;
   readonly other: SimulatedNode;
+  readonly #isUploading: boolean;
 
-  constructor(seed: number) {
-    super(seed, [RULE, (write) => write.key === 'b' || RULE(write)]);
+  constructor(seed: number, options: RuledOptions) {
+    super(seed, [RULE, (write) => write.key === 'b' || RULE(write)], options);
+    this.#isUploading = options.isUploading ?? true;
     [this.a, this.b] = this.members as [SimulatedNode, SimulatedNode];
     this.writer = this.cluster.processes.add('leaf');
     this.other = this.cluster.processes.add('leaf');
@@ -63,7 +66,8 @@ class Stage extends RuledCluster {
   /** Lets both members refuse the writer's next writes without hearing from each other, also through the writer. */
   refuseTwice(write: () => void): void {
     const { writer, cluster } = this;
-    const first = this.a.id < this.b.id ? this.a : this.b;
+    // A leaf uploads to the member that it met first. Pushes are refused in the order of the members' ids.
+    const first = this.#isUploading || this.a.id < this.b.id ? this.a : this.b;
     this.connect(writer, this.b);
     this.wait();
     this.disconnect(this.a, [this.b]);
@@ -322,7 +326,71 @@ const SCRIPTS: Readonly<Record<string, (stage: Stage) => void>> = {
   },
 };
 
+/** These hold only for a leaf that uploads. */
+const UPLOAD_SCRIPTS: Readonly<Record<string, (stage: Stage) => void>> = {
+  'a batch does not remove a value that only a later, refused batch had seen'(stage) {
+    const { a, writer, cluster } = stage;
+    stage.disconnect(writer);
+    stage.write(writer, [set(KEY, 'mine')]);
+    stage.wait();
+    stage.write(a, [set(KEY, 'theirs')]);
+    // The connection delivers A's value, and breaks before the leaf's own has arrived.
+    stage.onStep = (node) => {
+      if (node === a && stage.isReady(a, writer)) cluster.ways.hold(writer.index, a.index, true, cluster.nowMs);
+    };
+    stage.connect(writer, a);
+    stage.wait();
+    stage.onStep = () => {};
+    stage.expect('Stalled', writer, KEY, 'theirs,mine');
+    stage.disconnect(writer);
+    cluster.ways.hold(writer.index, a.index, false, cluster.nowMs);
+    stage.write(writer, [set(KEY, BAD)]);
+    stage.end('OtherUndone', KEY, 'theirs,mine');
+  },
+
+  'a replaced value is not sent together with the event of another node that has replaced it'(stage) {
+    const { a, b, writer } = stage;
+    stage.disconnect(b, [a]);
+    // B stays connected and silent, so that the leaf keeps its history.
+    stage.connect(writer, b);
+    stage.wait();
+    stage.cluster.ways.hold(writer.index, b.index, true, stage.cluster.nowMs);
+    stage.write(writer, [set(KEY, 'first')]);
+    stage.wait(3_000);
+    stage.write(a, [set(KEY, 'theirs')]);
+    stage.write(writer, [set(KEY, 'second'), set(KEPT, 'x'.repeat(200_000))]);
+    stage.wait(500);
+    stage.expect('Stalled', writer, KEY, 'second,theirs');
+    stage.disconnect(writer);
+    stage.cluster.ways.hold(writer.index, b.index, false, stage.cluster.nowMs);
+    stage.onStep = (node) => {
+      if (/^(?=.*first)(?=.*theirs)/.test(stage.read(node, KEY))) failure('CameBack', `${node.name} has both values.`);
+    };
+    stage.connect(writer, b);
+    stage.wait();
+    stage.end('Diverged', KEY, 'second,theirs');
+  },
+
+  'a batch that a lost right has split is refused whole, and the next one arrives'(stage) {
+    const [lost, kept, later] = [register('a/1'), register('b/1'), register('b/2')];
+    stage.write(stage.a, [set(kept, 'old')]);
+    stage.wait();
+    stage.disconnect(stage.writer);
+    stage.write(stage.writer, [set(lost, 'new'), set(kept, 'new')]);
+    stage.write(stage.writer, [set(later, 'new')]);
+    stage.cluster.rights.regrant(stage.writer, ['b/'], ['']);
+    stage.onStep = (node) => node !== stage.writer && stage.expect('HalfRefused', node, kept, 'old');
+    // The leaf closes its link at each step of withholding.
+    for (let turn = 0; turn < 4; turn++) stage.heal();
+    stage.end('HalfRefused', kept, 'old');
+    stage.expect('HalfRefused', stage.b, lost, '');
+    stage.expect('Stalled', stage.b, later, 'new');
+  },
+};
+
 export const RULE_SCRIPT_NAMES: readonly string[] = Object.keys(SCRIPTS);
+export const UPLOAD_SCRIPT_NAMES: readonly string[] = Object.keys(UPLOAD_SCRIPTS);
 
 /** The seed chooses the delays. Throws `SimulationFailure`. */
-export const runRuleScript = (name: string, seed: number): void => SCRIPTS[name]?.(new Stage(seed));
+export const runRuleScript = (name: string, seed: number, options: RuledOptions = {}): void =>
+  (SCRIPTS[name] ?? UPLOAD_SCRIPTS[name])?.(new Stage(seed, options));

@@ -151,6 +151,12 @@ const SUM_MAX = 7;
 
 export const engineOf = ({ core }: SimulatedNode): Replica['engine'] => (core as Replica).engine;
 
+export interface RuledOptions {
+  readonly tell?: ((line: string) => void) | undefined;
+  /** With false, leaves send their writes by pushes and rounds, like those of earlier releases. */
+  readonly isUploading?: boolean | undefined;
+}
+
 /** A cluster whose members have write rules. */
 export class RuledCluster {
   readonly cluster: Cluster;
@@ -159,7 +165,7 @@ export class RuledCluster {
   onStep: (node: SimulatedNode) => void = () => {};
 
   /** `rules` has one entry for each member. Null is a member without rules. */
-  constructor(seed: number, rules: readonly (AnyRule | null)[], tell?: (line: string) => void) {
+  constructor(seed: number, rules: readonly (AnyRule | null)[], { tell, isUploading = true }: RuledOptions = {}) {
     const random = Random.of(seed, 7);
     this.cluster = new Cluster({
       seed,
@@ -168,6 +174,7 @@ export class RuledCluster {
         return new Replica(rule ? { ...options, makeRole: roleInNodeWith([rule]) } : options);
       },
       pace: {},
+      historyBytes: isUploading ? undefined : 0,
       sealMs: random.pick([0, 2]),
       syncMs: random.pick([0, 5]),
       latencyMs: random.pick([1, 20]),
@@ -245,8 +252,7 @@ export class RuledCluster {
  */
 export function simulateRules(
   seed: number,
-  tell?: (line: string) => void,
-  isRollingBack = false,
+  { isRollingBack = false, ...options }: RuledOptions & { readonly isRollingBack?: boolean } = {},
 ): ReadonlyMap<string, number> {
   const random = Random.of(seed, 8);
   // With different rules, only convergence is promised.
@@ -254,7 +260,7 @@ export function simulateRules(
   const rules = Array.from({ length: random.pick([1, 2, 2, 3]) }, (_, at) =>
     isUniform || at === 0 ? RULE : random.pick<Rule | null>([null, ({ newValue }) => newValue !== 'new']),
   );
-  const ruled = new RuledCluster(seed, rules, tell);
+  const ruled = new RuledCluster(seed, rules, options);
   const { cluster, members } = ruled;
   const leaves = [0, 1, 2].map(() => cluster.processes.add('leaf'));
   const [writer, other, watcher] = leaves as [SimulatedNode, SimulatedNode, SimulatedNode];

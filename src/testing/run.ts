@@ -56,7 +56,7 @@ export interface RunResult {
 export function runSchedule(schedule: Schedule, options: RunOptions = {}): RunResult {
   const counts = new Map<string, number>();
   const { create = createReplica, isTellingAll = false, tell } = options;
-  const cluster = new Cluster({ ...schedule.setup, seed: schedule.seed, create, tell, isTellingAll });
+  const cluster = new Cluster({ historyBytes: 0, ...schedule.setup, seed: schedule.seed, create, tell, isTellingAll });
   let failure: SimulationFailure | null = null;
   try {
     build(cluster, schedule);

@@ -49,6 +49,8 @@ export interface Setup {
   readonly pace: Partial<Pace>;
   /** See `ReplicaOptions.baseIntervals`. With 0 or 1, even the small clocks of a simulation are abbreviated. */
   readonly baseIntervals?: number;
+  /** See `ReplicaOptions.historyBytes`. Default: 0, so that a schedule saved by an earlier release runs as it did. */
+  readonly historyBytes?: number;
   /** Overrides of the failure detector's LAN settings. By default, heartbeats are so rare that they hardly matter. */
   readonly detector?: Partial<DetectorOptions>;
 }

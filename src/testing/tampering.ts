@@ -7,6 +7,7 @@ import { PATH_BYTES_MAX, SYSTEM } from '../../crdts/path.ts';
 import { type Entry, readRecords, type SentRecord, writeRecords } from '../../crdts/record.ts';
 import { encodeValue } from '../../crdts/types/register.ts';
 import { encodeMessage } from '../protocol/codec.ts';
+import { BatchWriter, readBatches } from '../sync/upload/format.ts';
 import { readFrame } from './wire.ts';
 
 export type Tampering = 'lose' | 'repeat' | 'garble' | 'refuse' | 'forge';
@@ -53,6 +54,12 @@ function forgery({ entries, causalContext }: SentRecord): SentRecord {
 /** Replaces the message's first record. Returns null if it has no records. */
 export function withRecord(bytes: Uint8Array, other: (record: SentRecord) => SentRecord): Uint8Array | null {
   const frame = readFrame(bytes);
+  if (frame?.message?.type === 'upload') {
+    const writer = new BatchWriter(Infinity);
+    for (const [at, batch] of readBatches(frame.message).batches.entries())
+      writer.add({ ...batch, records: batch.records.map((each, i) => (at + i === 0 ? other(each) : each)) });
+    return encodeMessage({ ...frame.message, ...writer.finish() }, frame.number);
+  }
   if (frame?.message?.type !== 'records') return null;
   const { number, message } = frame;
   const [first, ...rest] = readRecords(new Reader(message.records), PATH_BYTES_MAX, true);

@@ -2,8 +2,10 @@
 import { Reader } from '../../crdts/bytes.ts';
 import { Clock } from '../../crdts/clock.ts';
 import { PATH_BYTES_MAX } from '../../crdts/path.ts';
-import { readRecords } from '../../crdts/record.ts';
+import { readRecords, type SentRecord } from '../../crdts/record.ts';
 import { decodeFrame } from '../protocol/codec.ts';
+import type { Message } from '../protocol/messages.ts';
+import { readBatches } from '../sync/upload/format.ts';
 import type { Oracle } from './oracle.ts';
 
 export function describeMessage(bytes: Uint8Array, oracle: Oracle): string {
@@ -12,8 +14,9 @@ export function describeMessage(bytes: Uint8Array, oracle: Oracle): string {
   const parts: string[] = [number === 0 ? message.type : `#${number} ${message.type}`];
   for (const [name, value] of Object.entries(message)) {
     if (name === 'type' || name === 'shard') continue;
+    if (message.type === 'upload' && name === 'heads') continue;
     if (message.type === 'hello' && !['name', 'role'].includes(name)) continue;
-    parts.push(`${name} ${describeField(message.type, name, value, oracle)}`);
+    parts.push(`${name} ${describeField(message, name, value, oracle)}`);
   }
   return parts.join(', ');
 }
@@ -27,26 +30,35 @@ export function readFrame(bytes: Uint8Array): ReturnType<typeof decodeFrame> | n
   }
 }
 
-const CLOCKS = new Set(['told', 'scope', 'held', 'floors', 'dots']);
+const CLOCKS = new Set(['told', 'scope', 'held', 'floors', 'dots', 'unsent']);
 
-function describeField(type: string, name: string, value: unknown, oracle: Oracle): string {
+function describeField(message: Message, name: string, value: unknown, oracle: Oracle): string {
   if (!(value instanceof Uint8Array)) return String(value);
   try {
-    if (name === 'records') {
-      return readRecords(new Reader(value), PATH_BYTES_MAX, true)
-        .map(({ path, entries, causalContext }) => {
-          const dots = entries.map(({ actor, n, kind }) => `${oracle.name(actor)}:${n} ${kind}`).join(', ');
-          return `${JSON.stringify(path)} {${dots}}${causalContext === null ? '' : ` causal context ${describeClock(causalContext, oracle)}`}`;
-        })
-        .join('; ');
+    if (name === 'records' && message.type === 'upload') {
+      return readBatches(message)
+        .batches.map(
+          ({ actor, from, to, records }) => `[${oracle.name(actor)}:${from}–${to} ${describeRecords(records, oracle)}]`,
+        )
+        .join(' ');
     }
-    if (CLOCKS.has(name) || (type === 'entries' && (name === 'clock' || name === 'floors'))) {
+    if (name === 'records') return describeRecords(readRecords(new Reader(value), PATH_BYTES_MAX, true), oracle);
+    if (CLOCKS.has(name) || (message.type === 'entries' && (name === 'clock' || name === 'floors'))) {
       return value.length === 0 ? '∅' : describeClock(Clock.read(new Reader(value)), oracle);
     }
   } catch {
     // The field may have been corrupted on purpose, so show only its length.
   }
   return `(${value.length} bytes)`;
+}
+
+function describeRecords(records: readonly SentRecord[], oracle: Oracle): string {
+  return records
+    .map(({ path, entries, causalContext }) => {
+      const dots = entries.map(({ actor, n, kind }) => `${oracle.name(actor)}:${n} ${kind}`).join(', ');
+      return `${JSON.stringify(path)} {${dots}}${causalContext === null ? '' : ` causal context ${describeClock(causalContext, oracle)}`}`;
+    })
+    .join('; ');
 }
 
 /** `{A1: 1–4, 9; B2: 1}` */

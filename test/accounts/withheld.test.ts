@@ -2,6 +2,7 @@
 import 'fake-indexeddb/auto';
 import { describe, expect, test, vi } from 'vitest';
 import { WebSocket } from 'ws';
+import { refusedWrites } from '../../src/accounts/index.ts';
 import { WITHHELD_LISTED_MAX, withheldWrites } from '../../src/accounts/withheld.ts';
 import { open as openPage } from '../../src/browser/open.ts';
 import { generateKey, type OpenOptions, type Store } from '../../src/index.ts';
@@ -61,8 +62,9 @@ describe.each([
   test('sends what it wrote before sign-in where the token allows it, and lists the rest until dismissed', async () => {
     const [{ member, join, tokenFor }, device] = [await cluster(), newDevice()];
     let leaf = await device();
+    await leaf.counter('user:1/n').add(2);
     await leaf.batch(() => {
-      leaf.counter('user:1/n').add(2);
+      leaf.register('user:1/half').set('of a batch');
       leaf.map('other').set('title', 'kept');
       leaf.set('tags').add('x');
       leaf.flag('done').enable();
@@ -72,6 +74,8 @@ describe.each([
     const options = { join, token: await tokenFor(['user:1/']) };
     leaf = await device(options);
     await leaf.synced();
+    // A batch is whole or absent, so the member refuses the part that the token allows.
+    await expect.poll(() => refusedWrites(leaf).get()).toMatchObject([{ key: 'user:1/half', value: 'of a batch' }]);
     for (const store of [leaf, member]) expect([...store.keys()]).toEqual(['user:1/n']);
     const common = { isDelete: false, isSum: false, isFinal: true, reason: 'NotPermitted' };
     const items = withheldWrites(leaf).get();

@@ -8,7 +8,7 @@ import { gzipSync } from 'node:zlib';
 import { expect, test } from 'vitest';
 
 /** Raising one is a decision: each kilobyte is waited for. */
-const GZIP_BYTES_MAX = { page: 117_000, seal: 14_700, agreement: 15_600, space: 9_500 } as const;
+const GZIP_BYTES_MAX = { page: 121_000, seal: 14_700, agreement: 15_600, space: 9_500 } as const;
 
 const BUILD = fileURLToPath(new URL('../../dist/browser/', import.meta.url));
 

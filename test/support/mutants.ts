@@ -25,6 +25,8 @@ export interface Mutant {
   readonly profile?: ProfileName;
   /** For a law of write rules: the script of src/testing/rule-scripts.ts that has to fail, or a seed of `simulateRules`. */
   readonly ruled?: string | number;
+  /** With `ruled`: the leaves upload their batches, and a seed is one of `simulateUploads`. */
+  readonly isUploading?: true;
 }
 
 const patch = (file: string, find: string, replace: string): Patch => ({ file, find, replace });
@@ -996,11 +998,7 @@ export const MUTANTS: readonly Mutant[] = [
     failure: 'Diverged',
     ruled: 'a refused write reverts, and nobody else holds it',
     patches: [
-      patch(
-        'src/replica/rules/rules.ts',
-        'this.#values.revert(path, removed, refused);',
-        'this.#values.revert(path, [], refused);',
-      ),
+      patch('src/replica/rules/rules.ts', 'this.#values.revert(path, removed,', 'this.#values.revert(path, [],'),
     ],
   },
   {
@@ -1187,9 +1185,85 @@ export const MUTANTS: readonly Mutant[] = [
     patches: [
       patch(
         'src/replica/rules/gate.ts',
-        'changed.length === 0 ? null',
-        'changed.every(({ added }) => added.length === 0) ? null',
+        'if (path === undefined) return null;',
+        'if (path === undefined || changes.every(({ added }) => added.length === 0)) return null;',
       ),
+    ],
+  },
+  {
+    rule: 'upload-first',
+    without: 'rounds wait for the upload',
+    failure: 'Misjudged',
+    ruled: 1,
+    isUploading: true,
+    patches: [patch('src/sync/sender.ts', 'if (this.#isUploading) return;', '')],
+  },
+  {
+    rule: 'upload-first',
+    without: 'a replaced event is kept',
+    failure: 'HalfSent',
+    ruled: 3,
+    isUploading: true,
+    patches: [
+      patch('src/sync/upload/history.ts', 'if (unsent.length === 0) return;', 'if (unsent.length >= 0) return;'),
+    ],
+  },
+  {
+    rule: 'upload-order',
+    without: 'what was sent behind a refused message is refused too',
+    failure: 'HalfSent',
+    ruled: 22,
+    isUploading: true,
+    patches: [patch('src/sync/upload/receive.ts', 'if (message.acked < link.refused) return false;', '')],
+  },
+  {
+    rule: 'upload-later',
+    without: 'a batch does not cover the later events of its leaf',
+    failure: 'Misjudged',
+    ruled: 3,
+    isUploading: true,
+    patches: [patch('src/sync/upload/receive.ts', 'peer.ahead.minus(unsent)', 'peer.ahead')],
+  },
+  {
+    rule: 'upload-one-judge',
+    without: 'a second member waits for the verdicts of the first',
+    failure: 'Miscounted',
+    ruled: 'the members of a leaf take turns to refuse a reset, so nobody counts it twice',
+    isUploading: true,
+    patches: [patch('src/sync/upload/upload.ts', 'if (link.info?.judges !== true) return 0;', 'return 0;')],
+  },
+  {
+    rule: 'upload-spared',
+    without: 'a batch removes only what it had seen',
+    failure: 'OtherUndone',
+    ruled: 'a batch does not remove a value that only a later, refused batch had seen',
+    isUploading: true,
+    patches: [patch('src/sync/upload/batch-reader.ts', 'of dotsOf(spared))', 'of dotsOf(new Clock()))')],
+  },
+  {
+    rule: 'upload-forwards',
+    without: 'a replaced value travels without the events of others',
+    failure: 'CameBack',
+    ruled: 'a replaced value is not sent together with the event of another node that has replaced it',
+    isUploading: true,
+    patches: [patch('src/sync/upload/batch-reader.ts', '(isCurrent || (', '(true || (')],
+  },
+  {
+    rule: 'refusal-whole',
+    without: 'a batch that a lost right has split is refused',
+    failure: 'HalfRefused',
+    ruled: 'a batch that a lost right has split is refused whole, and the next one arrives',
+    isUploading: true,
+    patches: [patch('src/replica/rules/gate.ts', "isSplit ? 'split' : 'whole'", "'whole'")],
+  },
+  {
+    rule: 'refusal-follows',
+    without: "a leaf's next write removes the copy that its refused write has caused",
+    failure: 'Misjudged',
+    ruled: 5,
+    isUploading: true,
+    patches: [
+      patch('src/replica/rules/values.ts', 'if (writer !== null && latest', 'if (writer === undefined && latest'),
     ],
   },
 ];

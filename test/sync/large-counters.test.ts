@@ -43,12 +43,12 @@ class MeteredStore extends MemoryStore {
 }
 
 /** Two members and a leaf, in sync, with a counter to which `chains` earlier runs have added 1. */
-function cluster(chains: number, tap?: World['tap']) {
+function cluster(chains: number, tap?: World['tap'], historyBytes?: number) {
   const world = new World();
   if (tap !== undefined) world.tap = tap;
   const stores = [new MeteredStore(), new MeteredStore(), new MeteredStore()] as const;
   const [a, b] = [world.node('a', { store: stores[0] }), world.node('b', { store: stores[1] })];
-  const leaf = world.node('leaf', { role: 'leaf', store: stores[2] });
+  const leaf = world.node('leaf', { role: 'leaf', store: stores[2], historyBytes });
   const clock = new Clock();
   const entries = Array.from({ length: chains }, (_, i): Entry => {
     const actor = actorFrom(Uint8Array.of(9, 9, 9, 9, 9, 9, i >> 8, i & 0xff));
@@ -120,7 +120,7 @@ describe('a large counter', () => {
   });
 
   it('refuses a leaf that sends more than 20,000 new chains at once', () => {
-    const { world, a, leaf } = cluster(40);
+    const { world, a, leaf } = cluster(40, undefined, 0);
     const actor = actorFrom(Uint8Array.of(7, 7, 7, 7, 7, 7, 7, 7));
     const entries = Array.from(
       { length: 20_001 },
@@ -152,7 +152,7 @@ describe('a large counter', () => {
   });
 
   it('makes every replica that an addition is relayed to wait for the rest of its batch', () => {
-    const { world, a, b, leaf, link, values } = cluster(200);
+    const { world, a, b, leaf, link, values } = cluster(200, undefined, 0);
     const reader = world.node('reader', { role: 'leaf' });
     world.connect(reader, b);
     world.run(1_000);

@@ -60,7 +60,7 @@ describe('a parked link', () => {
     member.data.register('b/x').set(1);
     leaf.data.register('a/x').set(1);
     world.run(1_000);
-    expect(traffic(world, leaf)).toEqual(['records', 'ack']);
+    expect(traffic(world, leaf)).toEqual(['upload', 'ack']);
     expect(leaf.replica.markSync().isReached()).toBe(true);
   });
 

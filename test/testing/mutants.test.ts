@@ -101,8 +101,12 @@ describe('a rule that is left out is noticed', () => {
     async ({ i, ...mutant }) => {
       const { ruled } = mutant;
       if (ruled !== undefined) {
-        const { runRuleScript, simulateRules } = await load<typeof ruleScripts>(mutant, `mutant-${i}`);
-        const run = (): unknown => (typeof ruled === 'number' ? simulateRules(ruled) : runRuleScript(ruled, 1));
+        const { runRuleScript, simulateRules, simulateUploads } = await load<typeof ruleScripts>(mutant, `mutant-${i}`);
+        const { isUploading = false } = mutant;
+        const run = (): unknown => {
+          if (typeof ruled === 'string') return runRuleScript(ruled, 1, { isUploading });
+          return isUploading ? simulateUploads(ruled) : simulateRules(ruled, { isUploading });
+        };
         return expect(run).toThrow(expect.objectContaining({ code: mutant.failure }));
       }
       const { simulate, SCRIPTS } = await load(mutant, `mutant-${i}`);

@@ -1,28 +1,30 @@
 /**
- * Stands between one link's receiver and the engine. If the peer is a leaf whose writes must be judged, it holds the
- * leaf's records until their batches are whole, and then joins or reverts one batch after the other. For every peer, it
- * reports joined records to the corrections.
+ * Stands between one link's receiver and the engine. If the peer is a leaf whose writes must be judged, it joins or
+ * reverts one batch after the other. For every peer, it reports joined records to the corrections.
  *
- * ⚑ refusal-whole: the events of one batch have one actor and one timestamp (writing.ts). A batch may span messages,
- * so records are held, and not acknowledged, until all of the leaf's events have arrived or its round completes.
+ * An upload brings whole batches in order (src/sync/upload/). Pushes and rounds bring records in any order:
+ * ⚑ refusal-whole: the events of one batch have one actor and one timestamp (writing.ts). So such records are held, and
+ * not acknowledged, until all of the leaf's events have arrived or its round completes.
  * ⚑ refusal-removals: a leaf can remove a value without any event, by covering its dot or by leaving it out of an
  * `alive` list. That is judged as a delete.
  * ⚑ refusal-waits: a correction can restore only what this member has. So while the leaf has events of others that are
  * missing here, a batch that is not allowed is *postponed*: its message is refused, and the leaf sends it again later.
  * This also keeps a write that the leaf only forwards from being refused in its name.
- * ⚑ refusal-once: a leaf sends a write to all of its members, and would add up their copies of a counter. So they take
- * turns to refuse a reset.
+ * ⚑ refusal-once: a leaf pushes a write to all of its members, and would add up their copies of a counter. So they take
+ * turns to refuse a reset. An upload goes to one member.
  */
 import { Clock, clockOf, type DotSet } from '../../../crdts/clock.ts';
 import type { Dot } from '../../../crdts/dot.ts';
-import { type Path, SYSTEM } from '../../../crdts/path.ts';
+import { nameAt, type Path, SYSTEM } from '../../../crdts/path.ts';
 import { type Entry, join, ofKind, type SentRecord } from '../../../crdts/record.ts';
 import { chainBegin } from '../../../crdts/types/counter.ts';
 import { WideContext } from '../../../crdts/wide-context.ts';
 import type { Grant } from '../../cluster/grants.ts';
 import type { Core, Now } from '../../sync/core.ts';
 import type { Link } from '../../sync/link.ts';
-import type { Gate, Intake } from '../../sync/receiver.ts';
+import type { Apply, Gate, Intake } from '../../sync/receiver.ts';
+import type { Seen } from '../../sync/trust.ts';
+import type { Batch } from '../../sync/upload/format.ts';
 import { isNote } from './notes.ts';
 import { type Change, isCounter, type Refusal } from './rule.ts';
 import { CORRECTION_TIME, except, type Meeting } from './values.ts';
@@ -45,6 +47,11 @@ const TURNS_MAX = 2;
 const WALK_DOTS = 2_000;
 
 const NOTHING = new Clock();
+
+const SPLIT = 'The same batch changed data that this user may not write any more.';
+
+/** How a batch has arrived: in an upload, whole or split, as held records, or as the dead dots of a full round. */
+type Way = 'whole' | 'split' | 'held' | 'dead';
 
 export interface Judge {
   readonly hasNotes: boolean;
@@ -83,7 +90,7 @@ interface Arrival {
   readonly message: Message;
   /** The dots that the leaf covered and this member lacked. `covered` has those that this member knew. */
   readonly ahead: Clock;
-  readonly covered: Clock;
+  readonly covered: DotSet;
   /** Set if `ahead` is too wide to copy for each record of the message. */
   readonly wide?: WideContext | null;
   /** Its latest new event. */
@@ -120,18 +127,18 @@ export class LinkGate implements Gate {
     return this.#link.rights?.grant ?? null;
   }
 
-  get #isJudged(): boolean {
+  get isJudged(): boolean {
     return this.#link.rights !== null && this.#judge.applyTo(this.#token);
   }
 
   compared(): void {
     const { ahead, behind } = this.#link.peer;
-    if (this.#link.rights !== null && !ahead.isEmpty && (this.#isJudged || this.#judge.hasNotes))
+    if (this.#link.rights !== null && !ahead.isEmpty && (this.isJudged || this.#judge.hasNotes))
       this.#start = { ahead: ahead.clone(), behind: behind.clone() };
   }
 
   heldCountAt(path: Path): number | null {
-    return this.#isJudged ? (this.#heldCounts.get(path) ?? 0) : null;
+    return this.isJudged ? (this.#heldCounts.get(path) ?? 0) : null;
   }
 
   #countHeld({ path, entries }: SentRecord, sign: 1 | -1): void {
@@ -141,7 +148,7 @@ export class LinkGate implements Gate {
   }
 
   records(records: readonly SentRecord[], number: number, bytes: number, apply: Apply): void {
-    if (!this.#isJudged) return this.#joinAll(records, apply);
+    if (!this.isJudged) return this.#joinAll(records, apply, this.#link.peer);
     // The clock of a parked leaf is out of date.
     this.#parts.wake(this.#link);
     // The message may still be refused in part, so the leaf is told of each dot that is taken.
@@ -181,6 +188,27 @@ export class LinkGate implements Gate {
     if (this.#isFull) this.#makeRoom();
   }
 
+  batch({ records, isSplit }: Batch, { covered, ahead }: Seen, apply: Apply): boolean {
+    if (!this.isJudged && !isSplit) {
+      this.#joinAll(records, apply, covered);
+      return true;
+    }
+    this.#parts.wake(this.#link);
+    if (this.#held.length > 0) this.#release(() => false);
+    apply(
+      records.filter(({ path }) => path[0] === SYSTEM),
+      true,
+    );
+    const wide = WideContext.of(records, ahead, this.#core.engine.clock);
+    const arrivals = records.flatMap((record) => {
+      const own = record.causalContext ?? NOTHING;
+      return record.path[0] === SYSTEM
+        ? []
+        : { record, ahead, wide, covered: record.isPartial ? own : either(covered, own) };
+    });
+    return this.#decide(arrivals, isSplit ? 'split' : 'whole', ahead);
+  }
+
   /** The leaf's own events that are neither applied nor held. */
   #unarrived(): Clock {
     const own = new Clock();
@@ -218,7 +246,7 @@ export class LinkGate implements Gate {
   }
 
   mayComplete(target: Clock, acked: number): boolean {
-    if (!this.#isJudged) return true;
+    if (!this.isJudged) return true;
     if (this.#held.length === 0) return acked >= this.#link.refused;
     // A batch that was written during the round may have arrived in part.
     const isOpen = !this.#unarrived().minus(target).isEmpty;
@@ -242,7 +270,7 @@ export class LinkGate implements Gate {
     for (const batch of batches.values()) {
       if (isKept(batch)) this.#held = this.#held.concat(batch);
       else {
-        const isPostponed = isUndone(batch) || !this.#decide(batch);
+        const isPostponed = isUndone(batch) || !this.#decide(batch, 'held');
         for (const arrival of batch) this.#done(arrival, isPostponed);
       }
     }
@@ -262,7 +290,7 @@ export class LinkGate implements Gate {
       const added = entries.filter(({ kind, actor, n }) => kind !== 'omitted' && !engine.clock.has(actor, n));
       return this.#mayBeCorrection({ before: engine.read(path).entries, added });
     };
-    if (missing.isEmpty || !this.#held.some(isCorrection) || !this.#mustWait([])) return () => false;
+    if (missing.isEmpty || !this.#held.some(isCorrection) || !this.#mustWait([], this.#link.peer.ahead)) return () => false;
     const isAtGap = ({ actor, n }: Dot): boolean => missing.has(actor, n - 1) || missing.has(actor, n + 1);
     return (batch) => batch.some(({ event }) => event !== undefined && isAtGap(event));
   }
@@ -276,10 +304,10 @@ export class LinkGate implements Gate {
   }
 
   /**
-   * Joins or reverts one batch. Returns false if it is postponed.
-   * ⚑ dead-last: with `isDead`, an allowed removal is left to the round, which may still fail.
+   * Joins or reverts one batch. Returns false if it is postponed. `lacking` is as for `#mustWait`.
+   * ⚑ dead-last: an allowed removal of dead dots is left to the round, which may still fail.
    */
-  #decide(all: readonly Omit<Arrival, 'message' | 'event'>[], isDead = false): boolean {
+  #decide(all: readonly Omit<Arrival, 'message' | 'event'>[], way: Way, lacking = this.#link.peer.ahead): boolean {
     const { engine } = this.#core;
     const { intake } = this.#parts;
     intake.arriving(all.map(({ record }) => record));
@@ -301,16 +329,17 @@ export class LinkGate implements Gate {
       return after !== seen;
     });
     const changed = [...changes.values()];
-    const refusal = changed.length === 0 ? null : this.#judge.judge(changed, this.#token);
-    const isEarly = refusal !== null && changed.some(endsChain) && !this.#hasTurn();
+    const refusal = this.#refusalOf(changed, way);
+    const isEarly =
+      refusal !== null && (way === 'held' || way === 'dead') && changed.some(endsChain) && !this.#hasTurn();
     const mayWait =
       refusal !== null || this.#judge.mayBeEarly(changed) || changed.some((each) => this.#mayBeCorrection(each));
     const isCrowded = refusal !== null && !this.#judge.mayRefuse(this.#link);
-    if ((mayWait && this.#mustWait(changed)) || isCrowded || isEarly) {
+    if ((mayWait && this.#mustWait(changed, lacking)) || isCrowded || isEarly) {
       this.#core.count('rules: postponed');
       return false;
     }
-    if (refusal === null && isDead) return true;
+    if (refusal === null && way === 'dead') return true;
     if (refusal !== null) this.#judge.revert(changed, refusal, this.#link);
     else {
       for (const { record, ahead, covered, wide } of batch) {
@@ -331,6 +360,21 @@ export class LinkGate implements Gate {
       batch.map(({ record }) => record),
     );
     return true;
+  }
+
+  #refusalOf(changes: readonly Change[], way: Way): Refusal | null {
+    const path = changes[0]?.path;
+    if (path === undefined) return null;
+    if (way === 'split') return { path, key: nameAt(path, 0), reason: SPLIT };
+    const outcomes = this.#judge.hasNotes ? changes.map((change) => this.#withoutCopies(change)) : changes;
+    return this.#judge.judge(outcomes, this.#token);
+  }
+
+  /** ⚑ refusal-follows: an allowed write removes the copies of what it had replaced, so the rules must see them go. */
+  #withoutCopies(change: Change): Change {
+    if (isCounter(change.path) || change.added.length === 0) return change;
+    const stays = (entry: Entry): boolean => change.added.includes(entry) || this.#judge.originalOf(entry) === undefined;
+    return { ...change, after: change.after.filter(stays) };
   }
 
   /** The leaf's members go by id. Once one has answered, the others lack its events and `#mustWait` for them. */
@@ -355,12 +399,12 @@ export class LinkGate implements Gate {
     return added.some(({ actor, time }) => identity.nodeOf(actor) !== this.#link.info?.node && time <= latest);
   }
 
-  #mustWait(changes: readonly Change[]): boolean {
+  /** `lacking` is what the leaf had seen and this member lacked. An upload leaves out the leaf's unsent events. */
+  #mustWait(changes: readonly Change[], lacking: Clock): boolean {
     const { engine, identity } = this.#core;
-    const { ahead } = this.#link.peer;
     const { monoMs } = this.#parts.now();
-    const own = this.#link.rights?.ownOf(ahead) ?? NOTHING;
-    const missing = ahead.minus(own);
+    const own = this.#link.rights?.ownOf(this.#link.peer.ahead) ?? NOTHING;
+    const missing = lacking.minus(own).minus(engine.clock);
     if (missing.isEmpty) return false;
     // A leaf of a busy cluster may always be ahead, but an event has replaced only what the leaf had seen before it.
     const earlier = this.#wait;
@@ -381,13 +425,13 @@ export class LinkGate implements Gate {
 
   mayRemove(dead: Clock): boolean {
     this.#start = null;
-    if (!this.#isJudged) return true;
+    if (!this.isJudged) return true;
     const { engine } = this.#core;
     const paths = new Set<Path>();
     for (const rest = dead.clone(); !rest.isEmpty; )
       for (const { path } of engine.walk(rest, WALK_DOTS)) if (path[0] !== SYSTEM) paths.add(path);
     return [...paths].every((path) =>
-      this.#decide([{ record: { path, entries: [], causalContext: null }, ahead: NOTHING, covered: dead }], true),
+      this.#decide([{ record: { path, entries: [], causalContext: null }, ahead: NOTHING, covered: dead }], 'dead'),
     );
   }
 
@@ -415,16 +459,15 @@ export class LinkGate implements Gate {
 
   // ---------------------------------------------------------------- corrections
 
-  #joinAll(records: readonly SentRecord[], apply: Apply): void {
+  #joinAll(records: readonly SentRecord[], apply: Apply, covered: DotSet): void {
     const notes = this.#link.rights === null ? records.filter(({ path }) => path[0] === SYSTEM && isNote(path)) : [];
     if (notes.length === 0 && !this.#judge.hasNotes) return apply(records);
-    const { peer } = this.#link;
     // The notes come first, because they tell which of the other dots are copies.
     if (notes.length > 0) apply(notes);
     const others = notes.length === 0 ? records : records.filter(({ path }) => !isNote(path));
     const meetings = others
       .filter(({ path }) => path[0] !== SYSTEM)
-      .map((record) => this.#meetingOf(record, either(peer, record.causalContext ?? NOTHING)));
+      .map((record) => this.#meetingOf(record, either(covered, record.causalContext ?? NOTHING)));
     apply(others);
     for (const meeting of meetings) if (meeting !== null) this.#judge.follow(meeting);
     this.#judge.noted(notes.map(({ path }) => path));
@@ -449,6 +492,7 @@ export class LinkGate implements Gate {
       sent: entries,
       added,
       theirCoverage,
+      writerOf: ({ actor }) => this.#core.identity.nodeOf(actor),
       mayHaveSeen: (event, original) => this.#mayHaveSeen(event, original),
     };
   }
@@ -463,8 +507,6 @@ export class LinkGate implements Gate {
     return start === null || !start.ahead.has(actor, n) || !start.behind.has(original.actor, original.n);
   }
 }
-
-type Apply = Parameters<Gate['records']>[3];
 
 /** Whether the correction of this change would include a copy of a counter's chain. */
 function endsChain({ path, before, after }: Change): boolean {

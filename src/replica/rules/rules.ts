@@ -254,13 +254,12 @@ export class Rules {
     for (const { path, before, after, added } of changes) {
       const removed = except(ofKind(before, 'live'), after);
       if (!isCounter(path)) link.rewrites?.charge(path, COPY_DOTS * removed.length);
-      const ghost = ofKind(added, 'ghost').at(-1);
-      const refused = ghost === undefined ? null : { actor: ghost.actor, n: ghost.n };
+      const refused = dotOf(ofKind(added, 'ghost').at(-1));
       if (isCounter(path)) {
         const entries = ofKind(after, 'live');
         engine.receive([{ path, entries, causalContext: null }], clockOf(removed), new Clock());
         this.#counters.revert(path, before, added, refused);
-      } else this.#values.revert(path, removed, refused);
+      } else this.#values.revert(path, removed, refused, dotOf(added.at(-1)));
     }
     engine.complete(clockOf(changes.flatMap(({ added }) => added)));
     const token = link.rights?.grant ?? null;
@@ -288,6 +287,9 @@ export class Rules {
     return this.#notes.copyAt(entry)?.original;
   }
 }
+
+const dotOf = (entry: Entry | undefined): Dot | null =>
+  entry === undefined ? null : { actor: entry.actor, n: entry.n };
 
 /** Returns null if the answer of a rule allows the write. Throws if it is no valid answer. */
 function reasonIn(answer: unknown): string | null {

@@ -29,6 +29,8 @@ export interface Meeting {
   readonly sent: readonly Entry[];
   readonly added: readonly Entry[];
   readonly theirCoverage: DotSet;
+  /** Returns the id of the node that wrote an event, if it is known. */
+  readonly writerOf: (event: Dot) => string | null;
   /** Whether the sender wrote `event` itself, and had seen `original` by then as far as is known. */
   readonly mayHaveSeen: (event: Entry, original: Dot) => boolean;
 }
@@ -57,7 +59,7 @@ export class ValueCorrections {
   }
 
   /** Writes the events that take the place of a refused write, which would have removed `removed`. */
-  revert(path: Path, removed: readonly Entry[], refused: Dot | null): void {
+  revert(path: Path, removed: readonly Entry[], refused: Dot | null, cause: Dot | null): void {
     // A round finds a record only by a dot that it holds.
     if (removed.length === 0) this.#remove(path, []);
     const copies = removed.map((entry): Copy => {
@@ -65,7 +67,7 @@ export class ValueCorrections {
       const earlier = this.#notes.copyAt(entry);
       if (earlier !== undefined) this.#notes.forget(entry);
       const generation = (earlier?.generation ?? 0) + 1;
-      return { path, original: earlier?.original ?? { actor, n }, generation, refused, stretch: null };
+      return { path, original: earlier?.original ?? { actor, n }, generation, refused, cause, stretch: null };
     });
     this.#notes.announce(copies);
     // A write for each of many values would store the record as many times.
@@ -103,14 +105,18 @@ export class ValueCorrections {
   }
 
   /** Returns the test for a copy that was held here: the sender brings a later event, and has lost the original to it. */
-  #replacedThere({ sent, added, theirCoverage, mayHaveSeen }: Meeting): IsOutdated {
+  #replacedThere({ sent, added, theirCoverage, writerOf, mayHaveSeen }: Meeting): IsOutdated {
     const [names, originals] = [namesOf(sent), this.#originalsOf(sent)];
     const latest = latestOf(added);
     const hasRefused = except(sent, added).some(
       ({ kind, actor, n }) => kind !== 'ghost' && this.#engine.pathOf(actor, n) === null,
     );
     return (entry, copy) => {
-      const { original } = copy;
+      const { original, cause } = copy;
+      // The writer of the refused write has gone on. It had seen the original, whatever its wall clock says.
+      const writer = cause && theirCoverage.has(cause.actor, cause.n) ? writerOf(cause) : null;
+      if (writer !== null && latest.some((each) => writerOf(each) === writer && !isSameDot(each, cause ?? null)))
+        return true;
       const later = latest.filter((each) => isLater(each, entry, copy));
       if (later.length === 0 || !theirCoverage.has(original.actor, original.n)) return false;
       if (names.has(nameOf(original))) return false;
