@@ -1006,7 +1006,7 @@ export const MUTANTS: readonly Mutant[] = [
     without: 'a rule that throws refuses',
     failure: 'RefusedSeen',
     ruled: 'a refused write reverts, and nobody else holds it',
-    patches: [patch('src/replica/rules/rules.ts', 'return FAILED;', 'return null;')],
+    patches: [patch('src/replica/rules/rules.ts', 'return { path, key, reason: FAILED };', 'return null;')],
   },
   {
     rule: 'refusal-whole',
@@ -1127,7 +1127,7 @@ export const MUTANTS: readonly Mutant[] = [
     without: 'a reset is judged with its effect on copies',
     failure: 'NotReverted',
     ruled: 'a reset of the original is judged by what it does to the copy',
-    patches: [patch('src/replica/rules/rules.ts', 'this.#counters.settled(change)', 'change')],
+    patches: [patch('src/replica/rules/rules.ts', 'this.#counters.settled(each)', 'each')],
   },
   {
     rule: 'refusal-once',

@@ -290,7 +290,8 @@ export class LinkGate implements Gate {
       const added = entries.filter(({ kind, actor, n }) => kind !== 'omitted' && !engine.clock.has(actor, n));
       return this.#mayBeCorrection({ before: engine.read(path).entries, added });
     };
-    if (missing.isEmpty || !this.#held.some(isCorrection) || !this.#mustWait([], this.#link.peer.ahead)) return () => false;
+    if (missing.isEmpty || !this.#held.some(isCorrection) || !this.#mustWait([], this.#link.peer.ahead))
+      return () => false;
     const isAtGap = ({ actor, n }: Dot): boolean => missing.has(actor, n - 1) || missing.has(actor, n + 1);
     return (batch) => batch.some(({ event }) => event !== undefined && isAtGap(event));
   }
@@ -373,7 +374,8 @@ export class LinkGate implements Gate {
   /** ⚑ refusal-follows: an allowed write removes the copies of what it had replaced, so the rules must see them go. */
   #withoutCopies(change: Change): Change {
     if (isCounter(change.path) || change.added.length === 0) return change;
-    const stays = (entry: Entry): boolean => change.added.includes(entry) || this.#judge.originalOf(entry) === undefined;
+    const stays = (entry: Entry): boolean =>
+      change.added.includes(entry) || this.#judge.originalOf(entry) === undefined;
     return { ...change, after: change.after.filter(stays) };
   }
 
