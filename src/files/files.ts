@@ -201,6 +201,7 @@ export class Files {
    */
   async delete(key: string): Promise<void> {
     const store = this.#store;
+    const wasWaiting = this.#page?.uploader.shown.has(key) === true;
     let cancelled: Promise<void> | undefined;
     try {
       const before = this.#restorer.current(key);
@@ -216,8 +217,10 @@ export class Files {
       const { code } = error as HearsayError;
       if (code !== 'NotPermitted' && code !== 'OutsideInterests') throw error;
       await this.#reload();
-      if (this.#page?.uploader.shown.has(key) !== true) throw error;
-      return void (await this.#page.delete(key));
+      // A follower tab learns of the error only after it has cancelled the upload.
+      if (this.#page === undefined || !(wasWaiting || this.#page.uploader.shown.has(key))) throw error;
+      await this.#page.delete(key);
+      return this.#page.cache.evict(key);
     }
     // Outside a page, only a member can stop a file that an undo is bringing back.
     if (this.#page !== undefined) await cancelled;

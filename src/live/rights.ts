@@ -9,7 +9,8 @@ export interface Rights {
 /** Returns undefined if the store has no token, or has never received one from its token function. */
 export function rightsOf(store: Store): Rights | undefined {
   const { signIn } = store.status();
-  return signIn?.read.length ? { read: signIn.read, write: signIn.write } : undefined;
+  // A token that has stopped covering the leaf's space has no prefixes.
+  return signIn?.read.length || signIn?.tokenId ? { read: signIn.read, write: signIn.write } : undefined;
 }
 
 /** Calls `listener` whenever the store adopts other rights, in any tab. Returns a function that stops it. */

@@ -9,6 +9,7 @@ import { collection, counter, defineCollection, field, set } from '../../src/col
 import { generateKey, issueToken, type OpenOptions, type Rule, type Store } from '../../src/index.ts';
 import { type UndoOptions, undoHistory } from '../../src/live/index.ts';
 import { runs } from '../support/effort.ts';
+import { eventually } from '../support/eventually.ts';
 import { openLeaf, openProxied } from '../support/files.ts';
 import { fakeLocalStorage } from '../support/local-storage.ts';
 import { spacesOption } from '../support/spaces.ts';
@@ -162,6 +163,19 @@ test("somebody else's refused write leaves this user's steps as they are", async
   await settle();
   await history.undo();
   expect([store.register('r').get(), store.counter('n').get(), store.set('s').size]).toEqual([undefined, 0, 0]);
+});
+
+test('the history is cleared when the token stops covering the space', async () => {
+  const { member } = await setUp('a named space');
+  let name = 'team';
+  const token = (): string => issueToken(key, { user: 'bob', spaces: [{ name, mode: 'write' }] });
+  const store = await openLeaf(member.address, { space: 'team', token });
+  const history = undoHistory(store);
+  await store.register('plan').set('secret');
+  await store.synced();
+  name = 'other';
+  await store.renewToken();
+  await eventually(() => expect(history.canUndo.get()).toBe(false));
 });
 
 test('an undo that exceeds the quota stays on the stack, and works once there is room', async () => {
