@@ -133,7 +133,8 @@ export class Cache {
 
   #drop(choose: (all: Cached[], uploading: ReadonlySet<string>) => readonly Cached[]): Promise<void> {
     return this.#database.run('write', async ({ uploads, cached, blocks }) => {
-      const uploading = new Set(await resultOf<string[]>(uploads.getAllKeys()));
+      const entries = await resultOf<{ name: string; state: string }[]>(uploads.getAll());
+      const uploading = new Set(entries.filter(({ state }) => state !== 'deleted').map(({ name }) => name));
       for (const { name } of choose(await resultOf<Cached[]>(cached.getAll()), uploading)) {
         cached.delete(name);
         // The blocks of a file that waits for its upload are the only copy.
