@@ -66,8 +66,18 @@ async function setUp(device: Device, options: UndoOptions = { groupMs: 0 }, quot
     await settle();
     lock.isOn = false;
   };
-  return { member, store, history, settle, refused };
+  const offline = async (write: () => unknown): Promise<void> => {
+    await settle();
+    proxy.cut();
+    await write();
+    await store.flush();
+    proxy.mend();
+    await settle();
+  };
+  return { member, store, history, settle, refused, offline };
 }
+
+const TOO_MUCH = 1_000_000;
 
 const todosNamed = (name: string) =>
   defineCollection(name, { title: field<number>(), votes: counter(), tags: set<number>() }, { isOrdered: true });
@@ -147,6 +157,90 @@ describe.each(Object.keys(DEVICES) as Device[])('on %s', { timeout: 120_000 }, (
       await settle();
     });
     await fc.assert(property, { numRuns: runs(15) });
+  });
+
+  test('after offline work, undo passes through the states that the accepted writes made', async () => {
+    const { member, store, history, settle, offline } = await setUp(device);
+    // These writes mean the same whatever the device shows, so the member can be the model.
+    const what = fc.constantFrom('setValue', 'addToggle', 'addCount');
+    const story = fc.array(fc.record({ what, pick: fc.nat(1), isBad: fc.boolean() }), { maxLength: 12, size: 'max' });
+    let value = 0;
+    const property = fc.asyncProperty(story, async (given) => {
+      history.clear();
+      const [data, model] = [dataOf(store, `story${++value}`), dataOf(member, `model${value}`)];
+      const steps = given.map((step) => ({ ...step, value: ++value }));
+      const states = [model.shown()];
+      for (const step of steps.filter(({ isBad }) => !isBad)) {
+        await model.write(step.what, step.pick, step.value, false);
+        states.push(model.shown());
+      }
+      await offline(() => steps.map((step) => data.write(step.what, step.pick, step.value, step.isBad)));
+      const seen = [data.shown()];
+      while (history.undo()) seen.unshift(data.shown());
+      expect(seen).toEqual(states);
+      await settle();
+      expect(data.shown()).toEqual(states[0]);
+    });
+    await fc.assert(property, { numRuns: runs(8) });
+  });
+
+  test.each([
+    [['ab', 'bad', 'abc'], 'abc'],
+    [['bad', 'ab', 'bad'], 'ab'],
+    [['bad', 'bad!'], undefined],
+  ])('typing %j is one step if any of it is accepted', async (typed, last) => {
+    const { store, history, offline } = await setUp(device, { groupMs: 60_000 });
+    const text = store.register('text');
+    await text.set('a');
+    history.endGroup();
+    await offline(() => {
+      for (const each of typed) void text.set(each);
+      history.endGroup();
+      void text.set('other');
+    });
+    const seen: unknown[] = [];
+    while (history.undo()) seen.push(text.get());
+    expect(seen).toEqual([...(last === undefined ? [] : [last]), 'a', undefined]);
+  });
+
+  test('an undo of an addition that turns out to be refused subtracts nothing', async () => {
+    const { store, history, offline } = await setUp(device);
+    const [small, large] = [store.counter('small'), store.counter('large')];
+    await store.batch(() => [small.add(7), large.add(8)]);
+    await offline(() => {
+      // The first undo is accepted, and the second is refused too.
+      void store.batch(() => [small.add(5), store.register('note').set('bad')]);
+      void history.undo();
+      void large.add(TOO_MUCH);
+      void history.undo();
+    });
+    await until(() => small.get() === 7 && !history.canRedo.get());
+    await store.synced();
+    expect([small.get(), large.get()]).toEqual([7, 8]);
+    await history.undo();
+    expect([[...store.keys()], history.canUndo.get()]).toEqual([[], false]);
+  });
+
+  test('an undo of a delete that turns out to be refused does not double the counters of the row', async () => {
+    const { store, history, offline } = await setUp(device);
+    const rows = collection(store, todosNamed('todos'));
+    await rows.insert({ id: '1', title: 1, votes: 3 });
+    await offline(() => [store.batch(() => [rows.delete('1'), store.register('note').set('bad')]), history.undo()]);
+    await until(() => rows.get('1')?.votes === 3 && !history.canRedo.get());
+    await store.synced();
+    expect(rows.get('1')).toMatchObject({ title: 1, votes: 3 });
+    await history.undo();
+    expect(rows.get('1')).toBeUndefined();
+  });
+
+  test('an undo of a reset does not restore an addition that was refused', async () => {
+    const { store, history, offline } = await setUp(device);
+    const count = store.counter('n');
+    await count.add(7);
+    await offline(() => [count.add(TOO_MUCH), count.reset()]);
+    const seen: unknown[] = [];
+    while (history.undo()) seen.push(count.get());
+    expect(seen).toEqual([7, 0]);
   });
 });
 
