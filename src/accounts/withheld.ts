@@ -9,7 +9,7 @@ import type { Write } from '../node/write.ts';
 import type { AppStore } from '../store/app-store.ts';
 import { idle } from '../system/timers.ts';
 import { describe, type Unsaved, type UnsavedWrite } from './describe.ts';
-import { keyOfId, withheldIn, type WithheldWrite } from './withheld-items.ts';
+import { keyOfId, withheldIn, type WithheldWrite } from '../store/withheld-items.ts';
 
 export type { WithheldWrite };
 

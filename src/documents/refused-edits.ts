@@ -1,19 +1,23 @@
 /**
  * The edits of a document that are handed back to the app. They are among the leaf's refused writes
  * (src/store/refusals.ts), in two forms: the chunks that members have refused, and the *draft* of an editor that was
- * used after it had stopped saving. A draft is the whole document.
+ * used after it had stopped saving. A draft is the whole document. Chunks that a lost right has withheld count too.
  */
 import { kindOfField } from '../../crdts/chunk-path.ts';
 import { chunksAmong, DocumentLog } from '../../crdts/document-log.ts';
 import type { Actor } from '../../crdts/dot.ts';
 import { NO_BYTES } from '../../crdts/record.ts';
+import { encodeValue } from '../../crdts/types/register.ts';
 import { idOf } from '../cluster/notices.ts';
 import type { ObserverSlot } from '../store/observer.ts';
 import { type Refusals, refusalsOf, type StoredRefusal } from '../store/refusals.ts';
+import { withheldIn } from '../store/withheld-items.ts';
 import type { DocumentStore } from './library.ts';
 
-export const refusalsAt = (store: DocumentStore): Refusals =>
-  refusalsOf((store as unknown as { host?: { slot?: ObserverSlot } }).host?.slot);
+const slotOf = (store: DocumentStore): ObserverSlot | undefined =>
+  (store as unknown as { host?: { slot?: ObserverSlot } }).host?.slot;
+
+export const refusalsAt = (store: DocumentStore): Refusals => refusalsOf(slotOf(store));
 
 const draftSlot = (kind: string): string => `~doc:${kind}:~draft`;
 
@@ -26,11 +30,18 @@ export function withRefusedChanges(store: DocumentStore, key: string, kind: stri
     (each) => isOfDocument(each, key) && kindOfField(each.slot) === kind && each.value.length > 0,
   );
   const isDraft = ({ slot }: StoredRefusal): boolean => slot === draftSlot(kind);
-  const chunks = chunksAmong(records.filter((each) => !isDraft(each)).map(({ value }) => value));
+  const payloads = records.filter((each) => !isDraft(each)).map(({ value }) => value);
+  const chunks = chunksAmong([...payloads, ...withheldPayloads(store, key, kind)]);
   const refused = [...chunks, ...records.filter(isDraft).map(({ value }) => value)];
   if (refused.length === 0) return null;
   const stored = [...new DocumentLog(store.key(key), kind).chunks()].sort((a, b) => a.timeMs - b.timeMs);
   return [...stored.map(({ bytes }) => bytes), ...refused];
+}
+
+function* withheldPayloads(store: DocumentStore, document: string, kind: string): Generator<Uint8Array> {
+  const keys = slotOf(store)?.observed?.engine.store;
+  for (const { key, fields, value } of keys === undefined ? [] : withheldIn(keys))
+    if (key === document && kindOfField(fields[0] ?? '') === kind && value !== undefined) yield encodeValue(value);
 }
 
 /** Keeps the latest state of one editor among the refused writes. */

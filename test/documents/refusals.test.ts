@@ -4,7 +4,7 @@ import * as Automerge from '@automerge/automerge';
 import { describe, expect, test } from 'vitest';
 import { WebSocket } from 'ws';
 import * as Y from 'yjs';
-import { refusedActions } from '../../src/accounts/index.ts';
+import { refusedActions, withheldWrites } from '../../src/accounts/index.ts';
 import { issueToken } from '../../src/auth/issuer.ts';
 import { open as openPage } from '../../src/browser/open.ts';
 import * as automerge from '../../src/documents/automerge.ts';
@@ -160,6 +160,22 @@ describe.each(Object.entries(LIBRARIES))('%s', (name, library) => {
       expect([refusedText(ann), reopened.told]).toEqual([undefined, []]);
     },
   );
+
+  test('offline edits come back when the user may only read any more', async () => {
+    const key = generateKey();
+    const dir = temporaryDir();
+    const writer = await openStore({ dir, role: 'leaf', token: issueToken(key, { user: 'ann', write: [''] }) });
+    const editor = open(writer);
+    for (const word of ['one ', 'two ']) await type(editor, word);
+    await writer.close();
+    const reader = await openStore({ dir, role: 'leaf', token: issueToken(key, { user: 'ann', read: [''] }) });
+    const [member] = (await openCluster(1, { key })) as [Store];
+    reader.join(member.address as string);
+    await until(() => withheldWrites(reader).get().length > 0);
+    expect([read(reader)[0], refusedText(reader)]).toEqual(['', 'one two ']);
+    for (const { id } of withheldWrites(reader).get()) await withheldWrites(reader).dismiss(id);
+    expect(refusedText(reader)).toBeUndefined();
+  });
 
   test('offline edits on top of a refused one, and their compactions, reach no reader and come back after a restart', async () => {
     const { arm, device, token } = await cluster();

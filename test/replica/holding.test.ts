@@ -4,7 +4,7 @@
  */
 import { describe, expect, it } from 'vitest';
 import { MemoryStore } from '../../crdts/memory.ts';
-import { withheldIn } from '../../src/accounts/withheld-items.ts';
+import { withheldIn } from '../../src/store/withheld-items.ts';
 import type { Grant } from '../../src/cluster/grants.ts';
 import { World, type WireNode } from '../support/wire.ts';
 

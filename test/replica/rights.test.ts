@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import { MemoryStore } from '../../crdts/memory.ts';
 import { keyPrefix, keyRange } from '../../crdts/path.ts';
-import { withheldIn } from '../../src/accounts/withheld-items.ts';
+import { withheldIn } from '../../src/store/withheld-items.ts';
 import type { Grant } from '../../src/cluster/grants.ts';
 import type { ReplicaOptions } from '../../src/replica/contract.ts';
 import { Random } from '../../src/testing/random.ts';

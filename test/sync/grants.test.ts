@@ -10,7 +10,7 @@ import { type Entry, type SentRecord, writeRecords } from '../../crdts/record.ts
 import { addToCounter } from '../../crdts/types/counter.ts';
 import { encodeValue } from '../../crdts/types/register.ts';
 import type { Value } from '../../crdts/value.ts';
-import { withheldIn } from '../../src/accounts/withheld-items.ts';
+import { withheldIn } from '../../src/store/withheld-items.ts';
 import { type Grant, OPERATIONS, type Proven } from '../../src/cluster/grants.ts';
 import { cutoffOf, isRevoked, setCutoff } from '../../src/cluster/revocations.ts';
 import { decodeMessage, encodeMessage } from '../../src/protocol/codec.ts';

@@ -1,6 +1,6 @@
 /** Losing and regaining rights in the simulator. src/testing/rights.ts has the invariants. */
 import { describe, expect, test } from 'vitest';
-import { withheldIn } from '../../src/accounts/withheld-items.ts';
+import { withheldIn } from '../../src/store/withheld-items.ts';
 import type { Cluster } from '../../src/testing/cluster.ts';
 import { formatFailure, runSchedule, type Schedule, simulate, type Step } from '../../src/testing/index.ts';
 import { hasDebt } from '../../src/testing/rights.ts';
