@@ -95,6 +95,12 @@ export class Device {
     return this.store.status().leaf?.onlyHere === 0;
   }
 
+  /** Its token does not cover the space, so it will never hear that a member has a write. */
+  get isLockedOut(): boolean {
+    const { space, signIn } = this.store.status();
+    return space?.state === 'refused' && signIn?.read.length === 0;
+  }
+
   /** Starts the app. The device stays online or offline. */
   async start(version: AppVersion): Promise<void> {
     const { isUp = true, speed } = (this.line as Line | undefined) ?? {};
@@ -181,9 +187,10 @@ export class Device {
 
   undo(): void {
     try {
-      const { batch, isCertain } = this.line.process.run(() => (this.#run.undo as UndoCheck).undo());
+      const { batch, kind } = this.line.process.run(() => (this.#run.undo as UndoCheck).undo());
       if (batch !== undefined) this.work.add(batch);
-      this.#parts.note(null, isCertain ? 'undos checked exactly' : 'other undos');
+      if (kind === 'file') this.work.forgetExpected();
+      this.#parts.note(null, `undos of ${kind} steps`);
     } catch (error) {
       this.#caught(`The undo of ${this.user}`, error);
     }
@@ -200,9 +207,10 @@ export class Device {
     if (count > 0) this.#parts.note(null, 'saves of shown rows');
   }
 
-  /** Checks law 5, if the status says that everything is saved. */
-  checkSaved(): void {
+  /** Checks law 5, if the status says that everything is saved, or if nothing more will be sent. */
+  checkSaved(isFinal = false): void {
     this.line.process.run(() => this.work.collect(this.store));
-    if (this.isSaved) this.work.checkSaved((batch) => this.#disk.isDurable(this.#commits.get(batch) ?? Infinity));
+    if (isFinal || this.isSaved)
+      this.work.checkSaved((batch) => this.#disk.isDurable(this.#commits.get(batch) ?? Infinity));
   }
 }

@@ -83,8 +83,10 @@ export const engineOf = (store: object): Engine => hostOf(store).slot?.observed?
 
 export class Ledger {
   readonly byPath = new Map<Path, Write[]>();
-  /** Records that also change without a batch: by expiry, by an upload, or by a delete that runs in slices. */
-  readonly untracked = new Set<Path>();
+  /** Records that also change without a batch: by expiry, or by a delete that runs in slices. */
+  readonly #untracked = new Set<Path>();
+  /** The descriptions of files, which members write. */
+  readonly files = new Set<Path>();
   readonly #byDot = new Map<string, Write>();
   #batches: Batch[] = [];
   #batchCount = 0;
@@ -116,7 +118,7 @@ export class Ledger {
     const added = after.filter(({ actor, n }) => !old.has(actor + n)).sort((a, b) => a.n - b.n);
     const entry = added.at(-1);
     if (entry === undefined ? after.length < before.length : entry.kind === 'live' && entry.expires !== 0)
-      this.untracked.add(path);
+      this.#untracked.add(path);
     if (entry === undefined) return;
     const engine = engineOf(store);
     const coverage = engine.coverage(engine.read(path), path);
@@ -153,7 +155,7 @@ export class Ledger {
 
   /** Whether the reference knows the record's value. A document's chunks are compacted, so it does not know those. */
   isTracked(path: Path): boolean {
-    return !this.untracked.has(path) && !isDocument(path);
+    return !this.#untracked.has(path) && !this.files.has(path) && !isDocument(path);
   }
 
   /**

@@ -27,6 +27,8 @@ export interface AppMember<D extends Definitions = Definitions> {
   readonly collections: Collections<D>;
 }
 
+export type IsKept = (member: Store | Space, device: Store) => boolean | Promise<boolean>;
+
 /** One run of the app on a user's device. */
 export interface AppDevice<D extends Definitions = Definitions, State = unknown> {
   readonly user: string;
@@ -38,10 +40,10 @@ export interface AppDevice<D extends Definitions = Definitions, State = unknown>
   readonly random: Random;
   /**
    * Extends law 5 to work that is not a plain write, such as a document's text or a file's contents. Call it when the app
-   * tells the user that `what` is saved. At the end of the run, `isKept` must find the work on the member, or know that the
-   * app has got it back. It is not asked if the device was lost while it had unsent writes.
+   * tells the user that `what` is saved. At the end of the run, `isKept` must find the work on the member, or in what this
+   * device's store hands back. It is not asked if the device was lost while it had unsent writes, or if an upload was undone.
    */
-  readonly expectSaved: (what: string, isKept: (member: Store | Space) => boolean | Promise<boolean>) => void;
+  readonly expectSaved: (what: string, isKept: IsKept) => void;
 }
 
 /**

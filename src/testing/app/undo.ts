@@ -24,6 +24,8 @@ interface Step {
   readonly changes: readonly Write[];
   /** It is open for good. */
   isOpen: boolean;
+  /** Its latest undo. If a member refuses that, the step is in force again. */
+  undo?: Batch | undefined;
 }
 
 const changesOf = (batch: Batch | undefined): Write[] =>
@@ -63,14 +65,19 @@ export class UndoCheck {
     this.#steps.push({ batch, changes: changesOf(batch), isOpen: false });
   }
 
-  /** Undoes a step and checks the result. Returns the batch that it wrote, and whether the step was certain. */
-  undo(): { readonly batch: Batch | undefined; readonly isCertain: boolean } {
-    const steps = this.#steps.filter(({ batch }) => !this.#isKnownRefused(batch));
+  /** Undoes a step and checks the result. Returns the batch that it wrote, and the kind of the step. */
+  undo(): { readonly batch: Batch | undefined; readonly kind: 'certain' | 'open' | 'file' } {
+    const steps = this.#steps.filter(({ batch, undo }) => !this.#isKnownRefused(batch) && (undo?.isRefused ?? true));
     const expectations = new Map(steps.map((step) => [step, this.#expectation(step)]));
     const count = this.#ledger.batches.length;
-    this.#history.undo()?.catch(() => {});
+    const write = this.#history.undo();
+    write?.catch(() => {});
     const batch = this.#ledger.batches[count];
     if (batch !== undefined) this.#own.add(batch);
+    // A member writes a file's description, so the ledger has neither an upload nor the undo of a delete.
+    const { files } = this.#ledger;
+    if (write !== undefined && files.size > 0 && (batch?.writes ?? []).every(({ path }) => files.has(path)))
+      return { batch, kind: 'file' };
     const certain = steps.findLast((step) => expectations.get(step) !== undefined);
     const above = certain === undefined ? steps : steps.slice(steps.indexOf(certain) + 1);
     const open = batch && above.findLast((step) => reaches(step, batch));
@@ -79,8 +86,9 @@ export class UndoCheck {
     else if (batch !== undefined)
       throw violation(4, `The undo, ${batch.name}, reverts no accepted step of this history.`);
     const target = open ?? certain;
-    this.#steps.splice(target === undefined ? 0 : this.#steps.indexOf(target));
-    return { batch, isCertain: open === undefined && certain !== undefined };
+    if (target !== undefined) target.undo = batch;
+    for (const passed of above) passed.isOpen = true;
+    return { batch, kind: open === undefined && certain !== undefined ? 'certain' : 'open' };
   }
 
   #checkOpen(step: Step, undo: Batch): void {
@@ -113,15 +121,31 @@ export class UndoCheck {
     this.#undos.push({ step, undo });
   }
 
-  /** Call at the end. The device may have undone a step before it could know that a member would refuse it. */
+  /**
+   * Call at the end. The device may have undone a step before it could know that a member would refuse it. That undo has
+   * changed a counter by an amount that it never had, so the device must have written the opposite since.
+   */
   checkRefused(): void {
     for (const { step, undo } of this.#undos) {
       if (!step.batch.isRefused || step.batch.isStored || !undo.isAccepted) continue;
-      const addition = changesOf(undo).find(({ path, isReset }) => isCounter(path) && !isReset);
-      if (addition === undefined) continue;
-      const text = `A member refused ${step.batch.name}, but its undo still adds ${addition.amount} to ${nameOf(addition.path)}.`;
-      throw violation(4, text);
+      for (const { path, isReset, amount } of changesOf(undo)) {
+        if (!isCounter(path) || isReset || this.#isTakenBack(undo, path)) continue;
+        throw violation(
+          4,
+          `A member refused ${step.batch.name}, but its undo still adds ${amount} to ${nameOf(path)}.`,
+        );
+      }
     }
+  }
+
+  /** A reset removes the addition too. */
+  #isTakenBack(undo: Batch, path: Path): boolean {
+    const isCorrection = (batch: Batch): boolean =>
+      batch.author === undo.author && !this.#own.has(batch) && !batch.isRecorded;
+    return (this.#ledger.byPath.get(path) ?? []).some(
+      ({ batch, seen, isReset }) =>
+        batch.isAccepted && (isReset || isCorrection(batch)) && [...seen].some((write) => write.batch === undo),
+    );
   }
 
   #read(path: Path): string {

@@ -9,15 +9,15 @@
  * disagree about a batch. Either outcome is then correct, if it is whole.
  */
 import type { Engine } from '../../../crdts/engine.ts';
-import { keyRange, type Path, SYSTEM, typeOf } from '../../../crdts/path.ts';
+import { type Path, SYSTEM, typeOf } from '../../../crdts/path.ts';
 import { type Entry, ofKind } from '../../../crdts/record.ts';
 import { decodeValue } from '../../../crdts/types/register.ts';
 import { descriptionIn } from '../../protocol/files.ts';
-import type { Change, ProposedWrite } from '../../replica/rules/rule.ts';
+import type { Change, ReadingRule } from '../../replica/rules/rule.ts';
 import type { Rules } from '../../replica/rules/rules.ts';
 import { violation } from './laws.ts';
 import type { Batch, Ledger, Write } from './ledger.ts';
-import { isDocument, nameOf, shown, textOfSum } from './values.ts';
+import { dataOf, isDocument, nameOf } from './values.ts';
 
 /** The outcomes of this many disputed batches are tried in all combinations. */
 const DISPUTED_MAX = 10;
@@ -49,7 +49,7 @@ export class Verdicts {
     const allowed = new Set<Write>();
     rules.judge = (changes, ...rest) => {
       const writes = this.#writesOf(changes);
-      this.#judging(member, writes, engine);
+      this.#judging(member, writes);
       const refusal = judge(changes, ...rest);
       this.#judged = undefined;
       // A verdict counts only when it is carried out. The member may postpone the batch.
@@ -72,7 +72,7 @@ export class Verdicts {
     rules.changed = (path, before, after) => {
       changed(path, before, after);
       if (path[0] === SYSTEM) return;
-      if (isFile(path, after.entries)) this.#ledger.untracked.add(path);
+      if (isFile(path, after.entries)) this.#ledger.files.add(path);
       for (const write of after.entries.flatMap((entry) => this.#ledger.writeOf(entry) ?? [])) {
         // Members store the totals of a refused addition too, with a correction that cancels them.
         if (write.isStored || (write.isRefused && !allowed.has(write))) continue;
@@ -91,32 +91,24 @@ export class Verdicts {
     this.#parts.note(text, `batches ${verdict}`);
   }
 
-  #judging(member: string, writes: readonly Write[], engine: Engine): void {
+  #judging(member: string, writes: readonly Write[]): void {
     const { isOneMember, fail } = this.#parts;
     const [batch, other] = new Set(writes.map((write) => write.batch));
     if (batch === undefined) return;
     if (other !== undefined) return fail(violation(1, `${member} judges ${batch.name} and ${other.name} as one.`));
     for (const write of writes) write.isJudged = true;
-    if (!isOneMember) return;
-    this.#judged = batch;
-    const { start, end } = keyRange('');
-    const data = new Map(Array.from(engine.rows(start, end), ([path, { entries }]) => [path, shown(path, entries)]));
-    const difference = this.#ledger.difference(data, ({ isStored }) => isStored);
-    if (difference !== undefined) fail(violation(1, `When ${member} judges ${batch.name}, ${difference}.`));
+    if (isOneMember) this.#judged = batch;
   }
 
-  /** A rule that allows everything. It checks the sum that the app's rules are given, which is not a stored value. */
-  readonly rule = ({ type, key, fields, newValue = 0 }: ProposedWrite): true => {
-    const batch = type === 'counter' ? this.#judged : undefined;
-    const write = batch?.writes.find(
-      (each) => each.key === key && typeOf(each.path) === type && String(each.fields) === String(fields),
-    );
-    if (write === undefined || !this.#ledger.isTracked(write.path)) return true;
-    const [expected] = this.#ledger.expected(write.path, (each) => each.isStored || each === write);
-    if (textOfSum(BigInt(newValue as number)) !== expected) {
-      const text = `The rules are told that ${write.batch.name} makes ${nameOf(write.path)} ${Number(newValue)}, instead of ${expected}.`;
-      this.#parts.fail(violation(1, text));
-    }
+  /** A rule that allows everything. It checks the data that the app's rules are given, once for each batch. */
+  readonly rule: ReadingRule = (_, reader) => {
+    const batch = this.#judged;
+    this.#judged = undefined;
+    if (batch === undefined) return true;
+    const before = this.#ledger.difference(dataOf(reader), ({ isStored }) => isStored);
+    const after = this.#ledger.difference(dataOf(reader.after), (write) => write.isStored || write.batch === batch);
+    const text = before === undefined ? after && `after ${batch.name}, ${after}` : `before ${batch.name}, ${before}`;
+    if (text !== undefined) this.#parts.fail(violation(1, `The rules are told that ${text}.`));
     return true;
   };
 

@@ -11,6 +11,7 @@ import { ORDER } from '../../collections/definition.ts';
 import type { Space, Store } from '../../store/store.ts';
 import { violation } from './laws.ts';
 import { type Batch, isEditedFlag, isRowId, type Write } from './ledger.ts';
+import type { IsKept } from './options.ts';
 import { isDocument, nameOf, NOTHING, textOfBody } from './values.ts';
 import type { Verdicts } from './verdicts.ts';
 
@@ -22,7 +23,7 @@ interface Item {
 
 interface Expectation {
   readonly what: string;
-  readonly isKept: (member: Store | Space) => boolean | Promise<boolean>;
+  readonly isKept: IsKept;
   /** The status has said since that everything is saved. */
   isConfirmed: boolean;
 }
@@ -50,8 +51,13 @@ export class Work {
     this.#batches = this.#batches.filter((other) => other !== batch);
   }
 
-  expect(what: string, isKept: Expectation['isKept']): void {
+  expect(what: string, isKept: IsKept): void {
     this.#expectations.push({ what, isKept, isConfirmed: false });
+  }
+
+  /** The user has undone an upload, which may be any of the expected work. */
+  forgetExpected(): void {
+    this.#expectations.length = 0;
   }
 
   /** Reads the lists of a running store. */
@@ -67,21 +73,21 @@ export class Work {
     return batch.verdictNumber === undefined && batch.writes.some(({ key }) => this.#withheldKeys.has(key));
   }
 
-  /** Call while the status says that everything is saved. `isDurable` selects the batches that it can know of. */
+  /** Call when the device has nothing more to send. `isDurable` selects the batches that it can know of. */
   checkSaved(isDurable: (batch: Batch) => boolean): void {
     for (const batch of this.#batches.filter(isDurable)) {
       const lost = this.#lostOf(batch);
       if (lost === undefined) continue;
       const fate = batch.isRefused ? 'was refused' : 'is on no member';
-      const text = `The device of ${this.#user} says that all is saved. But ${batch.name} ${fate}, and ${nameOf(lost.path)} was not handed back.`;
+      const text = `The device of ${this.#user} will send nothing more. But ${batch.name} ${fate}, and ${nameOf(lost.path)} was not handed back.`;
       throw violation(5, text);
     }
     if (this.#batches.every(isDurable)) for (const each of this.#expectations) each.isConfirmed = true;
   }
 
-  async checkExpected(member: Store | Space): Promise<void> {
+  async checkExpected(member: Store | Space, device: Store): Promise<void> {
     for (const { what, isKept, isConfirmed } of this.#expectations)
-      if (isConfirmed && !(await isKept(member)))
+      if (isConfirmed && !(await isKept(member, device)))
         throw violation(5, `The app told ${this.#user} that ${what} was saved, but it is lost.`);
   }
 

@@ -292,9 +292,9 @@ export class World {
     await line.process.run(() => store.renewToken());
   }
 
-  #isSynced({ store, isSaved }: Device): boolean {
-    const { signIn, space, links } = store.status();
-    if (space?.state === 'refused' && signIn?.read.length === 0) return true;
+  #isSynced({ store, isSaved, isLockedOut }: Device): boolean {
+    if (isLockedOut) return true;
+    const { links } = store.status();
     const { clock } = engineOf(store);
     return isSaved && links.length > 0 && this.#members.every(({ data }) => clock.contains(engineOf(data).clock));
   }
@@ -358,20 +358,21 @@ export class World {
     for (const device of devices) device.checkSaving();
     for (const check of all.flatMap(({ undoChecks }) => undoChecks)) check.checkRefused();
     process.run(() => checkRowsWhole(data, versions));
-    for (const { work } of all) await this.#onMember('A check of `expectSaved`', () => work.checkExpected(data));
+    for (const { work, store } of all)
+      await this.#onMember('A check of `expectSaved`', () => work.checkExpected(data, store));
     const verdict = await this.#onMember('`invariant`', (member) => invariant?.(member));
     if (verdict === false || typeof verdict === 'string')
       throw new SimulationFailure('Invariant', `The invariant does not hold${verdict ? `: ${verdict}` : '.'}`);
   }
 
   #checkFinished(device: Device): void {
-    const { user, pendingAction, isSaved } = device;
+    const { user, pendingAction, isSaved, isLockedOut } = device;
     const after = `${SETTLE_MS / 1_000} s after the last fault`;
     if (pendingAction !== undefined) {
       const text = `The action \`${pendingAction}\` of ${user} has not finished ${after}. It must not await real I/O.`;
       throw new SimulationFailure('Stuck', text);
     }
-    if (!isSaved) throw violation(5, `The device of ${user} still has unsent writes ${after}.`);
-    device.checkSaved();
+    if (!isSaved && !isLockedOut) throw violation(5, `The device of ${user} still has unsent writes ${after}.`);
+    device.checkSaved(true);
   }
 }
