@@ -1,18 +1,6 @@
-/**
- * The rules of spaces (docs/internals/RULES.md), each left out of the source. The named scenario has to notice.
- *
- * A patch replaces one expression by another. So all mutants fit into one bundle, in which a variable selects the active
- * one, and the bundle is built and warmed up once.
- */
-import { readFileSync } from 'node:fs';
-import { createRequire } from 'node:module';
-import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
-import { compileFunction } from 'node:vm';
-import { build } from 'esbuild';
+/** The rules of spaces (docs/internals/RULES.md), each left out of the source. The named scenario has to notice. */
 import type * as simulation from '../../src/testing/spaces/simulate.ts';
-
-type Patch = readonly [file: string, expression: string, replacement: string];
+import { bundleMutants, type Patch } from './bundled-mutants.ts';
 
 export interface SpacesMutant {
   readonly rule: string;
@@ -109,49 +97,6 @@ export const SPACES_MUTANTS: readonly SpacesMutant[] = [
   mutant('guest-heard', 'counting-guest', 'Miscounted', ['spaces/space-holders', 'quorums.listed.has(node)', 'true']),
 ];
 
-const root = fileURLToPath(new URL('../..', import.meta.url));
-
-/** The source of each file that a mutant changes, by its path. Throws if a patch does not apply exactly once. */
-function patchedSources(): Map<string, string> {
-  const sources = new Map<string, string>();
-  for (const [number, { rule, patches }] of SPACES_MUTANTS.entries())
-    for (const [name, expression, replacement] of patches) {
-      const path = join(root, 'src', `${name}.ts`);
-      const parts = (sources.get(path) ?? readFileSync(path, 'utf8')).split(expression);
-      if (parts.length !== 2) throw new Error(`The patch for ${rule} applies ${parts.length - 1} times: ${expression}`);
-      sources.set(path, parts.join(`(ACTIVE.number === ${number} ? (${replacement}) : (${expression}))`));
-    }
-  return sources;
-}
-
 /** Returns a function that activates one mutant, or none, and returns the simulation. */
-export async function loadMutants(): Promise<(mutant?: SpacesMutant) => typeof simulation> {
-  const sources = patchedSources();
-  const { outputFiles } = await build({
-    absWorkingDir: root,
-    entryPoints: ['src/testing/spaces/simulate.ts'],
-    bundle: true,
-    write: false,
-    platform: 'node',
-    format: 'cjs',
-    target: 'node20',
-    logLevel: 'silent',
-    plugins: [
-      {
-        name: 'mutants',
-        setup: (bundler) =>
-          bundler.onLoad({ filter: /(spaces|replica|sync|quorum).[a-z-]+\.ts$/ }, ({ path }) => {
-            const contents = sources.get(path);
-            return contents === undefined ? undefined : { contents, loader: 'ts' };
-          }),
-      },
-    ],
-  });
-  const [module, active] = [{ exports: {} }, { number: -1 }];
-  const run = compileFunction(`'use strict';${outputFiles[0]?.text}`, ['module', 'require', 'ACTIVE']);
-  run(module, createRequire(import.meta.url), active);
-  return (each) => {
-    active.number = each === undefined ? -1 : SPACES_MUTANTS.indexOf(each);
-    return module.exports as typeof simulation;
-  };
-}
+export const loadMutants = (): Promise<(mutant?: SpacesMutant) => typeof simulation> =>
+  bundleMutants('src/testing/spaces/simulate.ts', SPACES_MUTANTS);
