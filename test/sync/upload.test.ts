@@ -5,6 +5,7 @@ import { Clock } from '../../crdts/clock.ts';
 import { type Actor, actorFrom } from '../../crdts/dot.ts';
 import { keyPrefix, typed } from '../../crdts/path.ts';
 import type { Entry } from '../../crdts/record.ts';
+import { addToCounter } from '../../crdts/types/counter.ts';
 import { encodeValue, setRegister } from '../../crdts/types/register.ts';
 
 import { decodeFrame, encodeMessage } from '../../src/protocol/codec.ts';
@@ -67,6 +68,23 @@ describe('offline typing', () => {
     expect(seen).toEqual(texts);
     expect(member.replica.engine.clock.equals(leaf.replica.engine.clock)).toBe(true);
   });
+});
+
+test('a device that is lost during its upload leaves whole batches, with the total that they add up to', () => {
+  const { world, member, leaf, upload } = offline(null);
+  for (let sale = 0; sale < 1_500; sale++) {
+    const edits = ['order', 'line'].map((kind) => setRegister(pathOf(`${kind}/${sale}`), 'x'.repeat(60), 0));
+    leaf.replica.write([...edits, addToCounter(typed(keyPrefix('total'), 'counter'), 1)], world.now());
+  }
+  let left = 3;
+  world.tap = ({ from, bytes, message }) =>
+    from === 'leaf' && (left -= Number(message?.type === 'upload')) < 0 ? null : bytes;
+  upload();
+  const total = member.data.counter('total').get();
+  expect(['order/', 'line/'].map((prefix) => [...member.data.keys(prefix)].length)).toEqual([total, total]);
+  expect(total).toBeGreaterThan(0);
+  expect(total).toBeLessThan(1_500);
+  expect(member.replica.engine.hasCausalContext).toBe(false);
 });
 
 describe('the history', () => {

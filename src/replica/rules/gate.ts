@@ -330,7 +330,7 @@ export class LinkGate implements Gate {
       return after !== seen;
     });
     const changed = [...changes.values()];
-    const refusal = this.#refusalOf(changed, way);
+    const refusal = this.#refusalOf(changed, batch, way);
     const isEarly =
       refusal !== null && (way === 'held' || way === 'dead') && changed.some(endsChain) && !this.#hasTurn();
     const mayWait =
@@ -363,19 +363,27 @@ export class LinkGate implements Gate {
     return true;
   }
 
-  #refusalOf(changes: readonly Change[], way: Way): Refusal | null {
+  #refusalOf(
+    changes: readonly Change[],
+    batch: readonly Pick<Arrival, 'record' | 'covered'>[],
+    way: Way,
+  ): Refusal | null {
     const path = changes[0]?.path;
     if (path === undefined) return null;
     if (way === 'split') return { path, key: nameAt(path, 0), reason: SPLIT };
-    const outcomes = this.#judge.hasNotes ? changes.map((change) => this.#withoutCopies(change)) : changes;
+    if (!this.#judge.hasNotes) return this.#judge.judge(changes, this.#token);
+    const covered = new Map(batch.map(({ record, covered }) => [record.path, covered]));
+    const outcomes = changes.map((change) => this.#withoutCopies(change, covered.get(change.path) ?? NOTHING));
     return this.#judge.judge(outcomes, this.#token);
   }
 
   /** ⚑ refusal-follows: an allowed write removes the copies of what it had replaced, so the rules must see them go. */
-  #withoutCopies(change: Change): Change {
+  #withoutCopies(change: Change, covered: DotSet): Change {
     if (isCounter(change.path) || change.added.length === 0) return change;
-    const stays = (entry: Entry): boolean =>
-      change.added.includes(entry) || this.#judge.originalOf(entry) === undefined;
+    const stays = (entry: Entry): boolean => {
+      const original = this.#judge.originalOf(entry);
+      return original === undefined || !covered.has(original.actor, original.n) || change.added.includes(entry);
+    };
     return { ...change, after: change.after.filter(stays) };
   }
 
