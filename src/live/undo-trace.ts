@@ -22,7 +22,7 @@ import { isPresent } from '../../crdts/host.ts';
 import { type Path, typeOf } from '../../crdts/path.ts';
 import { type Entry, expiryOf, liveEntries, namesOf, ofKind } from '../../crdts/record.ts';
 import { wallMsOf } from '../../crdts/timestamp.ts';
-import { chainOf, readMark } from '../../crdts/types/counter.ts';
+import { chainOf, counterValue, readMark } from '../../crdts/types/counter.ts';
 import { byPrecedence } from '../../crdts/types/register.ts';
 import { fileIn } from './undo-files.ts';
 
@@ -245,6 +245,8 @@ class CounterTrace extends Trace {
   #lastReset = 0;
   /** True until the tombstone of this tab's reset appears. A pending write or a delete in slices has none yet. */
   #isTombstoneDue = false;
+  /** The counter's value at the last check. */
+  #value = 0n;
 
   protected note(before: readonly Entry[], after: readonly Entry[]): void {
     const known = namesOf(before);
@@ -274,7 +276,11 @@ class CounterTrace extends Trace {
 
     const live = realOf(entries, 'live');
     const held = new Set(live.map((entry) => nameOfChain(chainOf(entry))));
-    if (isCorrected && news.length === 0) {
+    // The tombstone of a correction may be collected before this check. Its copies then show in the unchanged value.
+    const value = counterValue(entries);
+    const isCopied = value !== 0n && value === this.#value && [...this.#chains].some((chain) => !held.has(chain));
+    this.#value = value;
+    if ((isCorrected || isCopied) && news.length === 0) {
       // A correction ends chains and starts copies of them, so this tab's additions may now be in any chain.
       this.#chains = held;
       this.#earlier = null;
