@@ -22,6 +22,8 @@ import { type History, type Replaced, WITHHELD_PATH } from './history.ts';
 
 /** Events read for one message, unless a single batch has more: about 20 ms. */
 const EVENTS_MAX = 4_096;
+/** Dots read from the index at a time. */
+const PAGE_DOTS = 128;
 /** Added to the path and payload of an event, as in `sizeOf`. */
 const EVENT_BYTES = 32;
 
@@ -41,6 +43,9 @@ export class BatchReader {
   readonly #link: Link;
   readonly #outbox: Outbox;
   readonly #history: History;
+  /** The dots that were looked up in the dot index, and the paths of those that are held. */
+  readonly #indexed = new Clock();
+  readonly #paths = new Map<string, Path>();
   readonly #rows = new Map<Path, Row>();
   readonly #payloads = new Map<string, Uint8Array>();
   #eventCount = 0;
@@ -120,14 +125,25 @@ export class BatchReader {
   }
 
   #eventAt(dot: Dot): Event | null {
-    const replaced = this.#history.replaced(dot);
-    if (replaced !== null) return { path: replaced.path, entry: replaced.entry, replaced };
-    const { engine } = this.#core;
-    const path = engine.pathOf(dot.actor, dot.n);
-    if (path === null) return null;
-    if (!this.#rows.has(path)) this.#rows.set(path, engine.rowOf({ ...dot, path }));
+    const path = this.#pathOf(dot);
+    if (path === undefined) {
+      const replaced = this.#history.replaced(dot);
+      return replaced && { path: replaced.path, entry: replaced.entry, replaced };
+    }
+    if (!this.#rows.has(path)) this.#rows.set(path, this.#core.engine.rowOf({ actor: dot.actor, n: dot.n, path }));
     const entry = entryOf(this.#rowAt(path), dot);
     return entry === undefined ? null : { path, entry, replaced: null };
+  }
+
+  /** Returns undefined if the dot is not held. Reads the dot index ahead. */
+  #pathOf({ actor, n }: Dot): Path | undefined {
+    if (!this.#indexed.has(actor, n)) {
+      const page = new Clock();
+      page.add(actor, n, n + PAGE_DOTS - 1);
+      this.#indexed.addAll(page);
+      for (const held of this.#core.engine.walk(page, PAGE_DOTS)) this.#paths.set(actor + held.n, held.path);
+    }
+    return this.#paths.get(actor + n);
   }
 
   #rowAt(path: Path): Row {

@@ -56,6 +56,11 @@ export class BatchWriter {
     this.#bytesMax = bytesMax;
   }
 
+  /** An estimate, as by `sizeOf`. */
+  get byteCount(): number {
+    return this.#bytes;
+  }
+
   /** Returns false if the batch does not fit. The first one always does. */
   add(batch: Batch): boolean {
     const first = this.#records.length;

@@ -152,7 +152,7 @@ export class Upload {
     let position = first;
     let isGap = false;
     while (!reader.isSpent) {
-      const batch = reader.next(link.info?.judges === true ? 0 : recordsBytes);
+      const batch = reader.next(link.info?.judges === true ? 0 : Math.max(1, recordsBytes - writer.byteCount));
       isGap = batch === 'gap';
       const isSent = typeof batch === 'object' && batch.records.length > 0;
       if (isSent && !(this.#mayFollow(writer.batches.at(-1), batch) && writer.add(batch))) break;
