@@ -26,6 +26,7 @@ import { Clock } from '../../crdts/clock.ts';
 import { type Chunk, DocumentLog } from '../../crdts/document-log.ts';
 import type { Actor } from '../../crdts/dot.ts';
 import { HearsayError } from '../../crdts/error.ts';
+import { wallMsOf } from '../../crdts/timestamp.ts';
 import { dotOfId } from '../cluster/notices.ts';
 import { idle, soon, type Timer } from '../system/timers.ts';
 import type { Write } from '../node/write.ts';
@@ -50,6 +51,9 @@ const OVERLOADED_MS = 100;
 
 /** How long the report of a refusal waits for the verdicts on later changes. A document that is opened before them is refused again. */
 const VERDICTS_MS = 3_000;
+
+/** Longer: more editors begin with a rewrite. Shorter: a delete at a full quota is more often refused once before it works. */
+const RECENT_REFUSAL_MS = 3_600_000;
 
 /** The name of a part is its actor, which has 8 characters, and its number. */
 const dotOf = (name: string): [Actor, number] => [name.slice(0, 8) as Actor, Number(name.slice(8))];
@@ -421,7 +425,7 @@ export class Keeper {
       if (this.#unwritten.length > UNWRITTEN_MAX) this.#unwritten = [this.#library.merge(this.#unwritten)];
       let markers: Marker[] = this.#checkRoots() ? [] : ['root'];
       if (this.#library.needsHistory === true && !this.keepsHistory) markers.push('history');
-      if (this.#isDetached) return this.#writeWhole(markers);
+      if (this.#isDetached || this.#mayNeedRoom) return this.#writeWhole(markers);
       for (let [change] = this.#unwritten; change !== undefined; [change] = this.#unwritten) {
         this.#track(this.#log.append(change, markers), change, markers, true);
         this.#unwritten.shift();
@@ -431,6 +435,16 @@ export class Keeper {
     } catch (error) {
       this.#refused(error as Error);
     }
+  }
+
+  /**
+   * A chunk that deletes text makes the log longer, so a full quota refuses it too. After a recent refusal, the first
+   * write therefore replaces the log, if that drops deleted text.
+   */
+  get #mayNeedRoom(): boolean {
+    const { dots, time } = this.#refusals;
+    if (this.#log.written.length > 0 || dots.isEmpty || Date.now() - wallMsOf(time) > RECENT_REFUSAL_MS) return false;
+    return (this.#library.garbageBytes ?? 0) > 0 && !this.keepsHistory;
   }
 
   #writeWhole(markers: readonly Marker[]): void {

@@ -252,6 +252,30 @@ describe.each(Object.entries(LIBRARIES))('%s', (name, library) => {
   });
 });
 
+test('at a full quota, deleting text from the reopened document makes room', async () => {
+  const key = generateKey();
+  const [member] = (await openCluster(1, { key })) as [Store];
+  const token = issueToken(key, { user: 'ann', write: [''], quotaBytes: 4_000 });
+  const ann = await openStore({ storage: 'memory', role: 'leaf', join: [member.address as string], token });
+  const full = LIBRARIES.yjs.open(ann);
+  await type(full, Array.from({ length: 1_000 }, (_, n) => ((n * 7_919) % 10_007).toString(36)).join(''));
+  do await ann.synced();
+  while ((await type(full, '!')) === 'ok');
+  full.close();
+  await Promise.all(
+    refusedActions(ann)
+      .get()
+      .map(({ id }) => refusedActions(ann).dismiss(id)),
+  );
+
+  const editor = LIBRARIES.yjs.open(ann);
+  const expected = `${editor.text.slice(2_000)} and more`;
+  await editor.splice(0, 2_000, '');
+  await type(editor, ' and more');
+  await ann.synced();
+  expect([LIBRARIES.yjs.open(member).text, refusedActions(ann).get()]).toEqual([expected, []]);
+});
+
 test('a new provider for the same Y.Doc submits the refused text again, in a form that readers can apply', async () => {
   const { validate, arm } = onceRule();
   const member = await openStore({ storage: 'memory', listen: { port: 0 }, validate });
