@@ -9,6 +9,7 @@
  * - The hashes of all records add up to the stored fingerprint.
  * - Each index has as many entries as the records require. If not, each entry is looked up to find the missing record.
  * - Each record's causal context is contained in the union of all causal contexts, which the store keeps separately.
+ * - A leaf's history and its refused writes match their checksums.
  *
  * Invariants: it reads a snapshot, so concurrent writes do not affect it. It works in short steps, and the caller may
  * pause between any two. Its memory is bounded (`FINDINGS_MAX`).
@@ -33,6 +34,7 @@ import type { Key, OrderedStore } from '../../crdts/store.ts';
 import { endOfKeys } from '../../crdts/stored-map.ts';
 import { Fingerprint } from '../repair/fingerprint.ts';
 import { IDENTITY_KEY } from '../cluster/identity.ts';
+import { CHECKSUMMED_KEYS, readChecksummed } from '../sync/checksummed.ts';
 import { COPY_NAME_KEY, KEY_SPACES, SPACES_KINDS } from '../sync/key-spaces.ts';
 import type { VerifyFinding, VerifyProgress, VerifyReport } from './reports.ts';
 import { placeOf } from './place.ts';
@@ -58,6 +60,8 @@ export const MEANINGS = {
   'floor-broken': "an actor's GC watermark does not start at its first event",
   'file-unreadable': 'the data file itself is corrupt; data after the corruption was not checked',
   'key-unknown': 'an entry is outside all known key spaces',
+  'unsaved-unreadable':
+    'a refused write, or an overwritten value that the leaf has not sent, is corrupt; the records are not affected',
   'fingerprint-differs':
     'the records do not match the stored fingerprint; a value has changed, or a record is missing along with its index entries',
   'directory-corrupt':
@@ -227,6 +231,7 @@ class Verification {
       (key) => this.#checkExpiry(key),
     );
     this.#checkWatermarks();
+    yield* this.#checkUnsaved();
     yield* this.#findUnknown();
     const stored = this.#store.get(this.#space('k')) ?? null;
     if (!this.#sum.equals(stored ?? new Uint8Array(16))) this.#found('fingerprint-differs', null);
@@ -296,6 +301,14 @@ class Verification {
   #expect(index: keyof typeof NO_COUNTS, key: Key, otherwise: Wrong, path: Path, dot?: Dot): void {
     if (this.#store.get(key) === undefined) this.#found(otherwise, path, dot);
     else this.#expected[index]++;
+  }
+
+  *#checkUnsaved(): Generator<VerifyProgress> {
+    let count = 0;
+    for (const [, value] of this.#store.range(CHECKSUMMED_KEYS.start, CHECKSUMMED_KEYS.end)) {
+      if (readChecksummed(value, () => true) === null) this.#found('unsaved-unreadable', null);
+      if (++count % STEP === 0) yield this.#progress('records');
+    }
   }
 
   // ---------------------------------------------------------------- indexes

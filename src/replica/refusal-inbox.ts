@@ -136,7 +136,8 @@ export class RefusalInbox {
   #delete(state: RefusalState, id: string): void {
     const bytes = this.#engine.store.get(REFUSED + id);
     if (bytes === undefined) return;
-    state.bytes -= bytes.length;
+    // A state that was corrupt has not counted the earlier refusals.
+    state.bytes = Math.max(0, state.bytes - bytes.length);
     this.#engine.store.delete(REFUSED + id);
   }
 

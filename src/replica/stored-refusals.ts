@@ -3,10 +3,13 @@
  *
  *     h r <id>    one refused record, with the verdict on its batch
  *     h s         the `RefusalState`
+ *
+ * Both have a checksum. A corrupt record is listed as one whose content is missing, and a corrupt state starts anew.
  */
 import { Reader, Writer } from '../../crdts/bytes.ts';
 import { Clock } from '../../crdts/clock.ts';
 import type { Actor } from '../../crdts/dot.ts';
+import { NO_BYTES } from '../../crdts/record.ts';
 import type { Key, OrderedStore } from '../../crdts/store.ts';
 import {
   readRecord,
@@ -16,6 +19,7 @@ import {
   writeRecord,
   writeVerdict,
 } from '../cluster/notices.ts';
+import { readChecksummed, withChecksum } from '../sync/checksummed.ts';
 
 export const REFUSED: Key = 'h\0\0r';
 export const REFUSAL_STATE: Key = 'h\0\0s';
@@ -33,34 +37,47 @@ export interface RefusalState {
   readonly runs: { readonly actor: Actor; readonly from: number; to: number }[];
 }
 
+const CORRUPT: Omit<StoredRefusal, 'id'> = {
+  ...{ key: '', fields: [], type: 'register', slot: '', element: NO_BYTES, value: NO_BYTES, isDropped: true },
+  ...{ reason: 'A refused write is corrupt on this device.', atMs: 0, batchSize: 1, batchCount: 1, missingCount: 0 },
+};
+
 export function encodeRefusal(verdict: Verdict, record: RefusedRecord): Uint8Array {
   const writer = new Writer();
   writeVerdict(writer, verdict);
   writeRecord(writer, record);
-  return writer.finish();
+  return withChecksum(writer.finish());
 }
 
 /** Yields the refusals whose ids are at least `start` and less than `end`. The order of ids is that of writing. */
 export function* refusalsIn(store: OrderedStore, start = '', end = '~', reverse = false): Generator<StoredRefusal> {
-  for (const [, bytes] of store.range(REFUSED + start, REFUSED + end, { reverse })) {
-    const reader = new Reader(bytes);
-    yield { ...readVerdict(reader), ...readRecord(reader) };
-  }
+  for (const [key, bytes] of store.range(REFUSED + start, REFUSED + end, { reverse }))
+    yield readChecksummed(bytes, readRefusal) ?? { ...CORRUPT, id: key.slice(REFUSED.length) };
 }
 
-export function stateIn(store: OrderedStore): RefusalState {
-  const stored = store.get(REFUSAL_STATE);
-  if (stored === undefined) return { version: 0, bytes: 0, time: 0, runs: [] };
-  const reader = new Reader(stored);
+const readRefusal = (reader: Reader): StoredRefusal => ({ ...readVerdict(reader), ...readRecord(reader) });
+
+export const stateIn = (store: OrderedStore): RefusalState =>
+  readChecksummed(store.get(REFUSAL_STATE), readState) ?? { version: 0, bytes: 0, time: 0, runs: [] };
+
+function readState(reader: Reader): RefusalState {
   const state: RefusalState = { version: reader.varint(), bytes: reader.varint(), time: reader.varint(), runs: [] };
   while (!reader.done)
     state.runs.push({ actor: reader.byteString(8) as Actor, from: reader.varint(), to: reader.varint() });
   return state;
 }
 
+/** Returns a number that changes with the stored refusals. It is polled, so it reads only the first bytes. */
 export function versionIn(store: OrderedStore): number {
   const stored = store.get(REFUSAL_STATE);
-  return stored === undefined ? 0 : new Reader(stored).varint();
+  if (stored === undefined) return 0;
+  try {
+    const reader = new Reader(stored);
+    reader.varint();
+    return reader.varint();
+  } catch {
+    return -1;
+  }
 }
 
 export function encodeState({ version, bytes, time, runs }: RefusalState): Uint8Array {
@@ -71,7 +88,7 @@ export function encodeState({ version, bytes, time, runs }: RefusalState): Uint8
     writer.varint(from);
     writer.varint(to);
   }
-  return writer.finish();
+  return withChecksum(writer.finish());
 }
 
 export function refusedDotsOf({ runs }: RefusalState): Clock {

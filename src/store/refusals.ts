@@ -137,9 +137,10 @@ export class Refusals {
     const store = this.#store;
     if (store === undefined) return NONE;
     try {
-      if (versionIn(store) !== this.#snapshot.version) {
+      const version = versionIn(store);
+      if (version !== this.#snapshot.version) {
         const state = stateIn(store);
-        this.#snapshot = { version: state.version, dots: refusedDotsOf(state), time: state.time };
+        this.#snapshot = { version, dots: refusedDotsOf(state), time: state.time };
       }
     } catch {
       // The store has failed or is moving to another tab. It reports that itself.

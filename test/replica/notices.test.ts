@@ -10,7 +10,8 @@ import { refusedAt } from '../../src/replica/notice-reading.ts';
 import { RefusalInbox } from '../../src/replica/refusal-inbox.ts';
 import { NOTE_MS } from '../../src/replica/rules/notes.ts';
 import { Notices } from '../../src/replica/rules/notices.ts';
-import { refusalsIn, stateIn } from '../../src/replica/stored-refusals.ts';
+import { REFUSAL_STATE, REFUSED, refusalsIn, stateIn } from '../../src/replica/stored-refusals.ts';
+import { findingsIn } from '../support/stores.ts';
 
 const nodeOf = (leaf: number): string => `${leaf}`.padStart(32, '0');
 
@@ -111,4 +112,20 @@ test('a full device keeps the latest refusals, and counts the others', () => {
   expect(kept.length).toBeGreaterThan(5);
   expect(kept.filter(({ isDropped }) => isDropped)).toEqual([]);
   expect(summary).toMatchObject({ isDropped: true, missingCount: 39 - kept.length, batchCount: 40 - kept.length });
+});
+
+test('corruption on the device is reported, and costs no other refusal', () => {
+  const member = new Member(1_000);
+  const { store } = member.engine;
+  const inbox = new RefusalInbox({ engine: member.engine, batch: () => 0 });
+  const corruptCount = (): number => findingsIn(store).filter(({ what }) => what === 'unsaved-unreadable').length;
+  for (let n = 0; n < 3; n++) member.refuse(0, 'ann');
+  inbox.open();
+  const ids = Array.from(refusalsIn(store), ({ id }) => id);
+  expect(corruptCount()).toBe(0);
+  for (const key of [REFUSED + ids[2], REFUSAL_STATE]) store.put(key, (store.get(key) as Uint8Array).slice(0, -1));
+  expect(corruptCount()).toBe(2);
+  expect(Array.from(refusalsIn(store), ({ isDropped }) => isDropped)).toEqual([false, false, true]);
+  inbox.change(ids.slice(2), []);
+  expect([corruptCount(), Array.from(refusalsIn(store), ({ id }) => id)]).toEqual([0, ids.slice(0, 2)]);
 });
