@@ -40,8 +40,9 @@ export function offline(): Plugin {
       async handler({ dir = config.build.outDir }, bundle) {
         await writeFile(join(dir, REGISTER), REGISTER_SOURCE);
         // An asset without a name was emitted under a fixed path, as plugins do with a host's settings.
+        // Rollup before 4.24 has no `names`.
         const built = Object.values(bundle).filter(
-          (file) => file.type === 'chunk' || file.names.length > 0 || PAGE.test(file.fileName),
+          (file) => file.type === 'chunk' || file.names?.length !== 0 || PAGE.test(file.fileName),
         );
         const files = await filesIn(
           dir,
