@@ -172,7 +172,7 @@ export class Files {
     const id = idOf(key, description);
     try {
       const blockAt = (index: number): Promise<Uint8Array> => blockOf(blob, index);
-      await upload(this.#members, { key, description, hashes, blockAt }, wait, progressed);
+      await upload(this.#store, this.#members, { key, description, hashes, blockAt }, wait, progressed);
     } catch (error) {
       abandon(this.#members, id, this.#closed.signal);
       throw error;

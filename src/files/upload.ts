@@ -1,5 +1,6 @@
 /** Sends a file to a member, which then writes its description. */
 import { concat } from '../../crdts/bytes.ts';
+import { hasCode } from '../../crdts/error.ts';
 import { live } from '../live/values.ts';
 import {
   CHUNK_BYTES,
@@ -21,6 +22,8 @@ const LOOKS_PER_REQUEST = 20;
 const DESCRIPTION_WAIT_MS = 30_000;
 /** How long a file that comes back waits for the writes before it. */
 const EARLIER_WRITES_MS = 5_000;
+/** How long a refused file waits for the writes before it, which may be those of a long time offline. */
+const REFUSED_WAIT_MS = 30_000;
 
 export interface Outgoing {
   readonly key: string;
@@ -47,7 +50,24 @@ export async function hashListOf(
 }
 
 /** Resolves when a member has the file durably. Skips the chunks that the member has from an earlier attempt. */
-export function upload(members: Members, outgoing: Outgoing, wait: Wait, sent: (bytes: number) => void): Promise<void> {
+export async function upload(
+  store: Store,
+  members: Members,
+  outgoing: Outgoing,
+  wait: Wait,
+  sent: (bytes: number) => void,
+): Promise<void> {
+  try {
+    await send(members, outgoing, wait, sent);
+  } catch (error) {
+    if (!hasCode(error, ['WriteRefused']) || !store.status().leaf) throw error;
+    // A file has its own connection, so it may overtake the insert of the row that a rule looks for.
+    await store.synced({ timeoutMs: REFUSED_WAIT_MS, signal: wait.signal }).catch(() => {});
+    await send(members, outgoing, wait, sent);
+  }
+}
+
+function send(members: Members, outgoing: Outgoing, wait: Wait, sent: (bytes: number) => void): Promise<void> {
   const { key, description, hashes, blockAt } = outgoing;
   const id = idOf(key, description);
   return members.attempt(key, wait, async (ask) => {

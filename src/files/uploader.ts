@@ -208,7 +208,7 @@ export class Uploader {
     const blockAt = (index: number): Promise<Uint8Array> => outbox.blockAt(name, index);
     try {
       const hashes = description.size === 0 ? new Uint8Array(0) : await blockAt(HASH_LIST);
-      await upload(members, { key, description, hashes, blockAt }, wait, (bytes) =>
+      await upload(store, members, { key, description, hashes, blockAt }, wait, (bytes) =>
         this.#progressed(running, bytes, description.size),
       );
     } catch (error) {
