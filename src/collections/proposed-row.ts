@@ -2,13 +2,15 @@
 import { documentsAt } from '../../crdts/chunk-path.ts';
 import { isPresent } from '../../crdts/host.ts';
 import { keyPrefix, nameAt, parsePath, type Path, typed, typeOf } from '../../crdts/path.ts';
+import { isPosition } from '../../crdts/positions.ts';
 import { type Entry, ofKind } from '../../crdts/record.ts';
-import { byPrecedence } from '../../crdts/types/register.ts';
+import { byPrecedence, decodeValue } from '../../crdts/types/register.ts';
 import type { SpaceReader, StoredRecord } from '../replica/rules/reader.ts';
 import type { Change } from '../replica/rules/rule.ts';
-import { type Column, defineCollection, type Definition, ORDER } from './definition.ts';
+import { except } from '../replica/rules/values.ts';
+import { type Column, defineCollection, type Definition } from './definition.ts';
 import { recordsOf } from './read-rows.ts';
-import { type AnyRow, EDITED_SUFFIX, ID_SUFFIX, RowReader, type StoredRow, suffixOf } from './rows.ts';
+import { type AnyRow, EDITED_SUFFIX, ID_SUFFIX, ORDER_SUFFIX, RowReader, type StoredRow, suffixOf } from './rows.ts';
 import type { Issue } from './validation.ts';
 
 /** A stored row. A field that is invalid has its default, or is undefined. */
@@ -100,9 +102,17 @@ export class ProposedRow {
     return this.#own.some(({ added }) => ofKind(added, 'live').some(({ expires }) => expires !== 0));
   }
 
-  /** True if the batch only gives the row its first position. See order.ts. */
-  get isFirstPlaced(): boolean {
-    return this.changed.join() === ORDER && !this.hasTtl && this.before?.position === '';
+  /**
+   * True if the batch does to the row only what placing another row may do (order.ts): it gives the row its first
+   * position, or, in an undo, removes a position for which `isOwn` is true.
+   */
+  isCarriedAlong(isOwn: (entry: Entry) => boolean): boolean {
+    const [change, other] = this.changes.filter(({ path }) => path !== this.#map + EDITED_SUFFIX);
+    if (change?.path !== this.#map + ORDER_SUFFIX || other !== undefined) return false;
+    if (this.hasTtl || this.before === null) return false;
+    if (isRemoval(change)) return except(ofKind(change.before, 'live'), change.after).every(isOwn);
+    const positions = ofKind(change.added, 'live').map(({ body }) => decodeValue(body));
+    return this.before.position === '' && positions.every((each) => typeof each === 'string' && isPosition(each));
   }
 
   /**
@@ -146,7 +156,10 @@ export class ProposedRow {
   }
 }
 
-/** Returns the rows that `changes` touch. A key under a row's key, such as `todos/7/body`, belongs to that row. */
+/**
+ * Returns the rows that `changes` touch. A key under a row's key, such as `todos/7/body`, belongs to that row. So
+ * `todos/7/todos/8` belongs to the row 8, and also to the row 7 if that exists. Otherwise `todos/7/` is a mere prefix.
+ */
 export function proposedRows(
   decoder: RowDecoder,
   changes: readonly Change[],
@@ -157,22 +170,24 @@ export function proposedRows(
   const rows = new Map<string, ProposedRow>();
   for (const change of changes) {
     const key = nameAt(change.path, 0);
-    const at = rowStartIn(key, name, isUnderAnyPrefix);
-    if (at < 0) continue;
-    const [prefix, id = ''] = [key.slice(0, at), key.slice(at + name.length).split('/', 1)[0]];
-    const row = rows.get(prefix + name + id) ?? new ProposedRow(decoder, reader, prefix, id);
-    rows.set(prefix + name + id, row);
-    row.changes.push(change);
+    for (const [depth, at] of rowStartsIn(key, name, isUnderAnyPrefix).entries()) {
+      const [prefix, id = ''] = [key.slice(0, at), key.slice(at + name.length).split('/', 1)[0]];
+      const row = rows.get(prefix + name + id) ?? new ProposedRow(decoder, reader, prefix, id);
+      if (depth > 0 && row.before === null) continue;
+      rows.set(prefix + name + id, row);
+      row.changes.push(change);
+    }
   }
   return [...rows.values()];
 }
 
-/** Returns the last place at which `name` starts a segment and an id follows, or -1. */
-function rowStartIn(key: string, name: string, isUnderAnyPrefix: boolean): number {
+/** Returns the places at which `name` starts a segment and an id follows, the last one first. */
+function rowStartsIn(key: string, name: string, isUnderAnyPrefix: boolean): number[] {
+  const starts: number[] = [];
   for (let at = isUnderAnyPrefix ? key.length : 0; at >= 0; at--)
     if ((at === 0 || key[at - 1] === '/') && key.startsWith(name, at) && (key[at + name.length] ?? '/') !== '/')
-      return at;
-  return -1;
+      starts.push(at);
+  return starts;
 }
 
 /** True if the change stores no value. Removing an element or flag in which off wins stores an *off*. */

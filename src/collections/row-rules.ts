@@ -115,20 +115,20 @@ class RowJudge {
 
   /**
    * Placing a row also gives positions to rows that had none (order.ts), and those may belong to other users. So one
-   * allowed placement in a collection allows the first position of its other rows.
+   * allowed placement in a collection allows the first position of its other rows, and the undo of that.
    */
   *questions(rows: readonly ProposedRow[]): Generator<Question> {
     const placedPrefixes = new Set<string>();
-    const firstPlaced = new Map<string, ProposedRow[]>();
+    const carried = new Map<string, ProposedRow[]>();
     for (const row of rows) {
-      if (this.#definition.isOrdered && row.isFirstPlaced) {
-        if (firstPlaced.get(row.prefix)?.push(row) === undefined) firstPlaced.set(row.prefix, [row]);
+      if (this.#definition.isOrdered && row.isCarriedAlong(this.#batch.isOwn)) {
+        if (carried.get(row.prefix)?.push(row) === undefined) carried.set(row.prefix, [row]);
         continue;
       }
       yield questionAbout(row, () => this.#judge(row));
       if (row.changed.includes(ORDER) && row.existsAfter) placedPrefixes.add(row.prefix);
     }
-    for (const [prefix, group] of firstPlaced)
+    for (const [prefix, group] of carried)
       if (!placedPrefixes.has(prefix)) yield questionAbout(group[0] as ProposedRow, () => this.#judgeAny(group));
   }
 

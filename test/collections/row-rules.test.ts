@@ -302,10 +302,7 @@ test('a value that loses against a concurrent one is judged as if it had won', a
 });
 
 test("a move may give other users' rows their first position, but cannot move them", async () => {
-  const member = await openMember();
-  const unordered = collection(member, defineCollection('todos', FIELDS));
-  for (const [id, author] of Object.entries({ a: 'bob', b: 'bob', c: 'bob', d: 'ann' }))
-    await unordered.insert({ id, title: id, author });
+  const member = await withUnplacedRows();
   const eve = await openLeaf(member, 'eve');
   await collection(eve, todos).move('d', { after: null });
   expect(await reasonsOf(eve)).toEqual(['Not yours.']);
@@ -316,6 +313,67 @@ test("a move may give other users' rows their first position, but cannot move th
   await collection(ann, todos).move('a', { after: 'c' });
   expect(await reasonsOf(ann)).toEqual(['Not yours.']);
   expect(collection(member, todos).query().ids.get()).toEqual(['e', 'a', 'b', 'd', 'c']);
+});
+
+/** Bob's rows a, b and c, and Ann's row d, from before the collection was ordered. */
+async function withUnplacedRows(): Promise<Store> {
+  const member = await openMember();
+  const unordered = collection(member, defineCollection('todos', FIELDS));
+  for (const [id, author] of Object.entries({ a: 'bob', b: 'bob', c: 'bob', d: 'ann' }))
+    await unordered.insert({ id, title: id, author });
+  return member;
+}
+
+test("a move that gave other users' rows their first position can be undone and redone", async () => {
+  const member = await withUnplacedRows();
+  const ann = await openLeaf(member, 'ann');
+  const [history, rows] = [undoHistory(ann, { groupMs: 0 }), collection(ann, todos)];
+  const [undo, redo] = [() => history.undo(), () => history.redo()];
+  const orders: string[] = [];
+  for (const step of [() => rows.move('d', { after: 'a' }), () => rows.move('d', { after: 'b' }), undo, undo, redo]) {
+    await step();
+    await ann.synced();
+    orders.push(collection(member, todos).query().ids.get().join(''));
+  }
+  expect(orders).toEqual(['adbc', 'abdc', 'adbc', 'abcd', 'adbc']);
+  expect(refusedWrites(ann).get()).toEqual([]);
+});
+
+test.each<[string, (leaf: Store) => unknown]>([
+  ['remove a position that somebody else gave', (leaf) => leaf.map('todos/c').delete('~order')],
+  ['store a value that is no position', (leaf) => leaf.map('todos/a').set('~order', { any: 'thing' })],
+  ['store another type as a position', (leaf) => leaf.map('todos/a').field('~order').set().add('anything')],
+])("a move cannot %s in another user's row", async (_, write) => {
+  const member = await withUnplacedRows();
+  await collection(member, todos).move('c', {});
+  const ann = await openLeaf(member, 'ann');
+  await ann.batch(() => {
+    void collection(ann, todos).move('d', {});
+    write(ann);
+  });
+  expect(await reasonsOf(ann)).toEqual(['Not yours.']);
+});
+
+test('a row of the same collection under a row is also an update of that row', async () => {
+  const member = await withRow();
+  const [ann, bob] = [await openLeaf(member, 'ann'), await openLeaf(member, 'bob')];
+  await collection(ann, todos.under('todos/a/')).insert({ id: 'own', title: 'Tea', author: 'ann' });
+  await ann.synced();
+  for (const prefix of ['todos/bob/', 'todos/a/'])
+    await collection(bob, todos.under(prefix)).insert({ id: 'x', title: 'Tea', author: 'bob' });
+  expect(await reasonsOf(bob)).toEqual(['Not yours.']);
+  expect([...member.keys()]).toEqual(['todos/a', 'todos/a/todos/own', 'todos/bob/todos/x']);
+});
+
+test('a file waits for its row, which is still being uploaded', async () => {
+  const member = await openMember();
+  const dir = temporaryDir();
+  const away = await openStore({ role: 'leaf', dir, token: tokenOf('ann') });
+  for (let i = 0; i < 100; i++) void collection(away, todos).insert({ title: 'Tea'.repeat(5000), author: 'ann' });
+  await collection(away, todos).insert({ id: 'a', title: 'Tea', author: 'ann' });
+  await away.close();
+  const ann = await openStore({ role: 'leaf', dir, token: tokenOf('ann'), join: [member.address as string] });
+  expect(await answerTo(filesOf(ann).put('todos/a/photo', new Uint8Array(9)))).toBe('ok');
 });
 
 test('a document or file under a row is an update of that row', async () => {

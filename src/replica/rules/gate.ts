@@ -56,7 +56,7 @@ type Way = 'whole' | 'split' | 'held' | 'dead';
 export interface Judge {
   readonly hasNotes: boolean;
   applyTo(token: Grant | null): boolean;
-  judge(changes: readonly Change[], token: Grant | null): Refusal | null;
+  judge(changes: readonly Change[], token: Grant | null, leaf?: string): Refusal | null;
   mayRefuse(link: Link): boolean;
   mayBeEarly(changes: readonly Change[]): boolean;
   revert(changes: readonly Change[], refusal: Refusal, link: Link): void;
@@ -371,10 +371,10 @@ export class LinkGate implements Gate {
     const path = changes[0]?.path;
     if (path === undefined) return null;
     if (way === 'split') return { path, key: nameAt(path, 0), reason: SPLIT };
-    if (!this.#judge.hasNotes) return this.#judge.judge(changes, this.#token);
+    if (!this.#judge.hasNotes) return this.#judge.judge(changes, this.#token, this.#link.info?.node);
     const covered = new Map(batch.map(({ record, covered }) => [record.path, covered]));
     const outcomes = changes.map((change) => this.#withoutCopies(change, covered.get(change.path) ?? NOTHING));
-    return this.#judge.judge(outcomes, this.#token);
+    return this.#judge.judge(outcomes, this.#token, this.#link.info?.node);
   }
 
   /** ⚑ refusal-follows: an allowed write removes the copies of what it had replaced, so the rules must see them go. */

@@ -56,6 +56,8 @@ export interface ProposedBatch {
   readonly space: string | undefined;
   readonly changes: readonly Change[];
   readonly reader: SpaceReader;
+  /** Whether the leaf that sends the batch wrote this stored value. False for an HTTP client. */
+  readonly isOwn: (entry: Entry) => boolean;
 }
 
 export interface Question {

@@ -143,10 +143,10 @@ export class Rules {
     return this.#isJudging;
   }
 
-  /** Returns null if the whole batch is allowed. */
-  judge(changes: readonly Change[], token: Grant | null): Refusal | null {
+  /** Returns null if the whole batch is allowed. `leaf` is the id of the node that sends it. */
+  judge(changes: readonly Change[], token: Grant | null, leaf?: string): Refusal | null {
     return (
-      (this.#rules.length === 0 ? null : this.#askRules(changes, token)) ??
+      (this.#rules.length === 0 ? null : this.#askRules(changes, token, leaf)) ??
       (token?.quotaBytes === undefined ? null : this.#checkQuota(changes, token, token.quotaBytes)) ??
       this.#barriers.check(changes)
     );
@@ -162,15 +162,17 @@ export class Rules {
   }
 
   /** ⚑ refusal-closed: only `true` allows a write. */
-  #askRules(given: readonly Change[], token: Grant | null): Refusal | null {
+  #askRules(given: readonly Change[], token: Grant | null, leaf: string | undefined): Refusal | null {
     if (given[0] === undefined) return null;
     const changes = given.map((each) => (this.hasNotes && isCounter(each.path) ? this.#counters.settled(each) : each));
     const changed = (): StoredRecord[] => changes.map(({ path, after }) => [path, after]);
     const reader = readerOf(this.#records, changed, this.#parts.now().wallMs);
+    const isOwn = (entry: Entry): boolean =>
+      this.#core.identity.nodeOf((this.originalOf(entry) ?? entry).actor) === leaf;
     let { path } = given[0];
     this.#isJudging = true;
     try {
-      for (const question of this.#questionsOf({ token, space: this.#core.space?.name, changes, reader })) {
+      for (const question of this.#questionsOf({ token, space: this.#core.space?.name, changes, reader, isOwn })) {
         ({ path } = question);
         const reason = reasonIn(question.ask());
         if (reason !== null) return { path, key: nameAt(path, 0), reason };
