@@ -324,6 +324,18 @@ test('a form that is out of date does not transform its values again', async () 
   expect(rows.get('x')).toEqual({ id: 'x', title: 'tea', price: 500 });
 });
 
+test('an output that the app has changed in place is a new value', async () => {
+  const store = await inMemory();
+  const rows = collection(store, defineCollection('c', { title: '', due: z.iso.date().transform(toDate) }));
+  void rows.insert({ id: 'x', due: '2030-01-02' });
+  const row = rows.get('x')!;
+  row.due.setUTCFullYear(2040);
+  void rows.update('x', row);
+  expect(store.map('c/x').get('due')).toBe('2040-01-02');
+  void rows.update('x', { due: '2030-01-02' });
+  expect(rows.get('x')?.due).toEqual(new Date('2030-01-02'));
+});
+
 test('a value that is chosen again does not bring back the input that once showed as it', async () => {
   const store = await inMemory();
   const rows = collection(store, defineCollection('c', { state: z.enum(['open', 'done']).catch('open') }));
