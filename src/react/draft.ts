@@ -8,12 +8,12 @@
  *     being typed        until a pause, or the end of an IME composition. Remote changes and refusals do not interrupt
  *     saved              until the input loses the focus, or the stored value changes
  *     invalid            until the stored value changes while the input does not have the focus
- *     refused by a rule  until the refusal is dismissed, or the stored value changes again
+ *     refused, withheld  until the refusal is dismissed, or the stored value changes again
  *
  * Any other write of this tab to the field, such as an undo, ends the draft at once.
  */
 import { HearsayError } from '../../crdts/error.ts';
-import { type RefusedWrite, refusedWrites } from '../accounts/index.ts';
+import { type RefusedWrite, refusedWrites, withheldWrites } from '../accounts/index.ts';
 import type { Column } from '../collections/definition.ts';
 import { isSame, keyOf } from '../collections/equality.ts';
 import { asInput, type Collection, type Fields, type Issue } from '../collections/index.ts';
@@ -40,6 +40,10 @@ interface Entry extends Shown {
   /** Set once it was refused: the stored value after the refusal. */
   reverted?: { readonly stored: unknown };
 }
+
+type Refusal = Pick<RefusedWrite, 'id' | 'key' | 'fields' | 'value' | 'reason'>;
+
+const WITHHELD = 'You may not change this any more.';
 
 /** Typing ends after a pause of this length. A longer one delays remote changes; a shorter one lets them interrupt. */
 export const PAUSE_MS = 1_500;
@@ -141,17 +145,21 @@ export class Draft {
     }
   }
 
-  /** Returns the refused writes to this field. */
-  #refusals(): RefusedWrite[] {
+  /** Returns the refused and the withheld writes to this field. */
+  #refusals(): Refusal[] {
     const key = `${this.#rows.definition.name}/${this.#id}`;
-    const all = refusedWrites(this.#store).get();
+    const withheld = withheldWrites(this.#store).get();
+    const all: Refusal[] = [
+      ...refusedWrites(this.#store).get(),
+      ...withheld.map(({ id, key, fields, value }) => ({ id, key, fields, value, reason: WITHHELD })),
+    ];
     return all.filter((write) => write.key === key && write.fields[0] === this.#column.storedName);
   }
 
-  /** Returns the reason why a rule has refused the draft, if it has. */
+  /** Returns the reason why the draft was refused or withheld, if it was. */
   #refusalOf({ value, refusedBefore }: Entry): string | undefined {
-    const isDraft = (write: RefusedWrite): boolean =>
-      this.#isExact(value) ? isSame(write.value, value) : !refusedBefore.has(keyOf(write));
+    const isDraft = (write: Refusal): boolean =>
+      !refusedBefore.has(keyOf(write)) && (!this.#isExact(value) || isSame(write.value, value));
     return this.#refusals().findLast(isDraft)?.reason;
   }
 
@@ -199,6 +207,7 @@ export class Draft {
     const path = this.#rows.targetOf(this.#id).map + suffixOf(this.#column.storedName, this.#column.type);
     const stops = [
       refusedWrites(this.#store).subscribe(() => this.#wake?.()),
+      withheldWrites(this.#store).subscribe(() => this.#wake?.()),
       sourceOf(this.#store).onWrite((before) => {
         if (!this.#isWriting && [...before.keys()].some((each) => each.startsWith(path))) this.reset();
       }),
