@@ -17,7 +17,7 @@ import type { Change, ReadingRule } from '../../replica/rules/rule.ts';
 import type { Rules } from '../../replica/rules/rules.ts';
 import { violation } from './laws.ts';
 import type { Batch, Ledger, Write } from './ledger.ts';
-import { dataOf, isDocument, nameOf } from './values.ts';
+import { dataOf, isCounter, isDocument, nameOf } from './values.ts';
 
 /** The outcomes of this many disputed batches are tried in all combinations. */
 const DISPUTED_MAX = 10;
@@ -126,7 +126,10 @@ export class Verdicts {
   /** Whether an accepted write of the same device has taken its place. Without rules, nobody can tell that it was skipped. */
   isReplaced(write: Write): boolean {
     const later = this.#ledger.byPath.get(write.path) ?? [];
-    return !write.isRefused && later.some((other) => other.isStored && other.seen.has(write));
+    // An addition carries only the earlier ones of its own actor.
+    const isOwn = ({ batch, entry }: Write): boolean =>
+      isCounter(write.path) ? entry.actor === write.entry.actor : batch.author === write.batch.author;
+    return !write.batch.isRefused && later.some((other) => other.isStored && other.seen.has(write) && isOwn(other));
   }
 
   /** Law 1, for the batches of one device, oldest first. Leave out those that were withheld. */
