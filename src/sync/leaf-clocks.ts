@@ -109,13 +109,16 @@ export function checkCausalContext(engine: Engine, { peer }: Link, records: read
   const causalContext = peer.ahead.clone();
   // Thousands of rows may refer to one shared context by its number.
   const added = new Set<number>();
-  for (const record of records) {
-    const row = engine.read(record.path);
+  // An upload may repeat a path thousands of times.
+  for (const path of new Set(records.map((record) => record.path))) {
+    const row = engine.read(path);
     const number = typeof row.causalContext === 'number' ? row.causalContext : null;
-    const stored = number !== null && added.has(number) ? null : engine.causalContextOf(row, record.path);
+    const stored = number !== null && added.has(number) ? null : engine.causalContextOf(row, path);
     if (number !== null) added.add(number);
-    for (const part of [record.causalContext, record.causes, stored]) if (part) causalContext.addAll(part);
+    if (stored !== null) causalContext.addAll(stored);
   }
+  for (const record of records)
+    for (const part of [record.causalContext, record.causes]) if (part) causalContext.addAll(part);
   causalContext.removeAll(engine.clock);
   if (causalContext.intervalCount <= CAUSAL_CONTEXT_INTERVALS_FREE) return;
   causalContext.addAll(engine.causalContext);

@@ -89,15 +89,20 @@ export class LeafTrust implements Trust {
     return held.filter(({ path }) => this.#link.isHeldThere(path) && this.#rights.maySpeakOf(path));
   }
 
-  mayKeep(record: SentRecord, heldCount: number | null, covered: DotSet): boolean {
-    return !this.#isTooLarge(record, heldCount, covered) && this.#rights.mayKeep(record.path);
+  mayKeep(record: SentRecord, heldCount: number | null, covered: DotSet, asSent = record.entries): boolean {
+    return !this.#isTooLarge(record, heldCount, covered, asSent) && this.#rights.mayKeep(record.path);
   }
 
   /**
    * Whether the joined record would exceed the limits for a leaf. Dots that the leaf has replaced do not count. Also
    * charges the leaf for the work on the stored record, which a refusal causes too.
    */
-  #isTooLarge({ path, entries, isPartial }: SentRecord, heldCount: number | null, covered: DotSet): boolean {
+  #isTooLarge(
+    { path, entries, isPartial }: SentRecord,
+    heldCount: number | null,
+    covered: DotSet,
+    asSent: readonly Entry[],
+  ): boolean {
     const isCounter = path.endsWith('\0c') && !path.startsWith(SYSTEM);
     const dotsMax = isCounter ? LEAF_COUNTER_DOTS_MAX : LEAF_RECORD_DOTS_MAX;
     const added = entries.filter(({ kind }) => kind !== 'omitted');
@@ -110,7 +115,7 @@ export class LeafTrust implements Trust {
     if (isPartial) {
       // Write rules see the value of the whole counter.
       const cost = row instanceof SplitRow && heldCount === null ? row.costOf(actors) : costOf(path, row, []);
-      this.#rewrites.charge(path, cost + (heldCount ?? 0), entries);
+      this.#rewrites.charge(path, cost + (heldCount ?? 0), asSent);
       return [...actors].some(isActorFull) || (row.head?.liveCount ?? row.entries.length) + addedCount > dotsMax;
     }
     const sent = new Map(entries.map((entry) => [entry.actor + entry.n, entry.kind]));
@@ -122,7 +127,7 @@ export class LeafTrust implements Trust {
     const tombstones = ofKind(row.entries, 'ghost');
     const isPiledUp =
       added.some(({ kind }) => kind === 'ghost') && tombstones.length + addedCount > LEAF_TOMBSTONES_MAX;
-    this.#rewrites.charge(path, costOf(path, row, kept) + (heldCount ?? 0), entries);
+    this.#rewrites.charge(path, costOf(path, row, kept) + (heldCount ?? 0), asSent);
     const bytes = payloadBytesOf(kept) + payloadBytesOf(entries);
     return (
       isPiledUp ||

@@ -9,7 +9,7 @@
 import type { Clock, DotSet } from '../../crdts/clock.ts';
 import type { Actor } from '../../crdts/dot.ts';
 import type { HeldDot } from '../../crdts/engine.ts';
-import type { SentRecord } from '../../crdts/record.ts';
+import type { Entry, SentRecord } from '../../crdts/record.ts';
 import type { Core } from './core.ts';
 import type { Link } from './link.ts';
 import { CLOCK_BYTES_MAX } from './wire-clock.ts';
@@ -31,8 +31,9 @@ export interface Trust {
   /**
    * Returns false to refuse this record without refusing the others in its message. `heldCount` is the number of dots at
    * its path that wait for the verdict of write rules, or null if the peer's writes are not judged. `covered` is as in `Seen`.
+   * `asSent` has its entries as they arrived, if a payload was sent as a difference.
    */
-  mayKeep(record: SentRecord, heldCount: number | null, covered: DotSet): boolean;
+  mayKeep(record: SentRecord, heldCount: number | null, covered: DotSet, asSent?: readonly Entry[]): boolean;
   /** Returns the records whose causal context the peer can pay for. The others are refused for now. */
   affordable(records: SentRecord[], ahead: Clock): SentRecord[];
   /** Called before any of these records is applied. */

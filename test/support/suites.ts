@@ -59,7 +59,7 @@ export const SHARING: readonly string[] = files(`
   storage/new-rows storage/pending storage/write-ahead-log store/inspector store/leaf-status store/old-clocks
   store/read-only store/scan store/user-tokens store/watch-index sync/clock-bases sync/gaps sync/gone sync/grants
   sync/idle-leaves sync/large-counters sync/old-stores sync/parking sync/parts sync/prompt-rounds sync/relays
-  sync/shared-delivery sync/traces sync/upload sync/weight testing/convergence testing/rules testing/simulator
+  sync/shared-delivery sync/traces sync/upload sync/upload-faults sync/weight testing/convergence testing/rules testing/simulator
   testing/linearizability testing/test-agreement
   transport/admissions transport/noise transport/stream transport/tls
 `);

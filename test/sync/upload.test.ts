@@ -1,6 +1,6 @@
 /** A leaf uploads its batches: what that costs, its bound, and input that no honest leaf sends. The laws are in testing/rules.test.ts. */
 import fc from 'fast-check';
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import { Clock } from '../../crdts/clock.ts';
 import { type Actor, actorFrom } from '../../crdts/dot.ts';
 import { keyPrefix, typed } from '../../crdts/path.ts';
@@ -85,6 +85,22 @@ test('a device that is lost during its upload leaves whole batches, with the tot
   expect(total).toBeGreaterThan(0);
   expect(total).toBeLessThan(1_500);
   expect(member.replica.engine.hasCausalContext).toBe(false);
+});
+
+test('a member that judges gets at most 500 keystrokes before it has acknowledged them', () => {
+  const { world, member, leaf, seen } = offline(() => true);
+  for (let at = 0; at < 1_200; at++) leaf.data.register('k').set(at);
+  world.tap = ({ bytes, message }) => {
+    world.isDiskStalled ||= seen.length === 0 && (message?.type === 'upload' || message?.type === 'part');
+    return bytes;
+  };
+  world.connect(leaf, member);
+  world.run(1_000);
+  // The first batch is the leaf's node record.
+  expect(seen).toHaveLength(499);
+  world.isDiskStalled = false;
+  world.run(1_000);
+  expect(seen).toHaveLength(1_200);
 });
 
 describe('the history', () => {
@@ -250,6 +266,54 @@ describe('a member', () => {
     });
     expect(member.replica.engine.read(pathOf('wide')).entries).toHaveLength(15_000);
     expect(member.count('refused: record')).toBeGreaterThan(0);
+  });
+
+  const repeatedAt = (
+    leaf: WireNode,
+    count: number,
+    recordOf: (entry: Entry) => Batch['records'],
+    body = encodeValue(1),
+  ) =>
+    packed(
+      Array.from({ length: count }, (_, at) => {
+        const batch = batchOf(leaf.replica.engine.actor as Actor, 3 + at, '', body);
+        return { ...batch, records: recordOf(batch.records[0]?.entries[0] as Entry) };
+      }),
+    );
+
+  test('does not read a record once for each repetition of its path', () => {
+    let readCount = () => 0;
+    const member = sending((leaf, { replica }) => {
+      const read = vi.spyOn(replica.engine, 'read');
+      readCount = () => read.mock.calls.filter(([path]) => path === pathOf('theirs')).length;
+      return repeatedAt(leaf, 1, () => Array(1_000).fill({ path: pathOf('theirs'), entries: [], causalContext: null }));
+    });
+    expect(member.closed).toEqual(['Malformed']);
+    expect(readCount()).toBeLessThan(10);
+  });
+
+  test('charges for changes of a large record, although a difference makes their payloads look large', () => {
+    const member = sending((leaf) => {
+      const actor = actorFrom(new Uint8Array(8).fill(8));
+      const many = Array.from({ length: 5_000 }, (_, at) => entryOf(actor, 1 + at, encodeValue(1)));
+      const recordOf = (entry: Entry) => [
+        { path: pathOf('wide'), entries: entry.n === 3 ? [entry, ...many] : [entry], causalContext: null },
+      ];
+      const unsent = new Clock();
+      unsent.add(leaf.replica.engine.actor as Actor, 3, 102);
+      return { ...repeatedAt(leaf, 100, recordOf, encodeValue('x'.repeat(20_000))), unsent: encodeClock(unsent) };
+    });
+    expect(member.count('refused: large record changed too often')).toBeGreaterThan(0);
+  });
+
+  test("charges for the copy of a leaf's wide clock that each batch stores", () => {
+    const member = sending((leaf) => {
+      const claimed = new Clock();
+      for (let at = 1; at <= 9_000; at++) claimed.add(actorFrom(new Uint8Array(8).fill(8)), 2 * at);
+      const recordOf = (entry: Entry) => [{ path: pathOf(`k${entry.n}`), entries: [entry], causalContext: null }];
+      return { ...repeatedAt(leaf, 100, recordOf), told: encodeClock(claimed) };
+    });
+    expect(member.count('refused: too many causal contexts')).toBeGreaterThan(0);
   });
 
   test('takes no upload from another member', () => {

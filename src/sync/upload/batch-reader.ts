@@ -48,6 +48,8 @@ export class BatchReader {
   readonly #paths = new Map<string, Path>();
   readonly #rows = new Map<Path, Row>();
   readonly #payloads = new Map<string, Uint8Array>();
+  /** The answers of `#isOvertaken`. Null if the peer has none of the later events, as is usual. */
+  readonly #overtaken: Map<string, boolean> | null;
   #eventCount = 0;
 
   constructor(core: Core, link: Link, outbox: Outbox, history: History, position: Dot) {
@@ -57,6 +59,7 @@ export class BatchReader {
     this.#history = history;
     this.position = position;
     this.#later = history.runs.allFrom(position);
+    this.#overtaken = link.peer.behind.contains(this.#later) ? null : new Map();
   }
 
   get isSpent(): boolean {
@@ -80,7 +83,7 @@ export class BatchReader {
     const byPath = new Map<Path, Event[]>();
     for (const event of events) {
       const by = event.replaced?.by;
-      if (!this.#maySend(event) || (by?.actor === actor && by.n <= to)) continue;
+      if (!this.#maySend(event) || (by?.actor === actor && by.n <= to) || this.#isOvertaken(event)) continue;
       if (byPath.get(event.path)?.push(event) === undefined) byPath.set(event.path, [event]);
     }
     const records: SentRecord[] = [];
@@ -99,6 +102,26 @@ export class BatchReader {
 
   #maySend({ path }: Event): boolean {
     return path !== WITHHELD_PATH && this.#link.wants(path);
+  }
+
+  /**
+   * Whether the peer already has an event that replaced this one, directly or not. If it has refused that event, it has
+   * kept no causal context, and would take this one for live.
+   */
+  #isOvertaken({ replaced }: Event): boolean {
+    const known = this.#overtaken;
+    if (known === null) return false;
+    const chain: string[] = [];
+    let answer: boolean | undefined;
+    // A withheld event ends the chain.
+    for (let event = replaced; event !== null && event.path !== WITHHELD_PATH && answer === undefined; ) {
+      const { entry, by } = event;
+      chain.push(entry.actor + entry.n);
+      answer = known.get(entry.actor + entry.n) ?? (this.#isLacking(by) ? undefined : true);
+      event = this.#history.replaced(by);
+    }
+    for (const name of chain) known.set(name, answer === true);
+    return answer === true;
   }
 
   #firstLacking(): Dot | null {

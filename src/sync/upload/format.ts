@@ -11,7 +11,7 @@
 import { fromByteString, Reader, refuseUnless, Writer } from '../../../crdts/bytes.ts';
 import { type Actor, NUMBERS_END } from '../../../crdts/dot.ts';
 import { PATH_BYTES_MAX, type Path } from '../../../crdts/path.ts';
-import { NO_BYTES, readRecords, type SentRecord, writeRecords } from '../../../crdts/record.ts';
+import { type Entry, NO_BYTES, readRecords, type SentRecord, writeRecords } from '../../../crdts/record.ts';
 import { FRAME_BYTES_MAX } from '../../protocol/messages.ts';
 import { sizeOf } from '../sizes.ts';
 import { diff, patch } from './diff.ts';
@@ -107,8 +107,17 @@ export class BatchWriter {
   }
 }
 
-/** Returns the batches, and the bytes that decoding them has copied. Throws `Malformed`. */
-export function readBatches(packed: Packed): { batches: Batch[]; copiedBytes: number } {
+export interface Unpacked {
+  readonly batches: Batch[];
+  /** The bytes that decoding has copied. */
+  readonly copiedBytes: number;
+  /** For each record with a repeated path: its entries as they were sent. */
+  readonly shortened: ReadonlyMap<SentRecord, readonly Entry[]>;
+}
+
+/** Throws `Malformed`. */
+export function readBatches(packed: Packed): Unpacked {
+  const shortened = new Map<SentRecord, readonly Entry[]>();
   const records = readRecords(new Reader(packed.records), PATH_BYTES_MAX, true);
   let copiedBytes = 0;
   for (const [index, record] of records.entries()) {
@@ -120,6 +129,7 @@ export function readBatches(packed: Packed): { batches: Batch[]; copiedBytes: nu
     copiedBytes += sizeOf(whole) - sizeOf(record);
     refuseUnless(copiedBytes <= COPIED_BYTES_MAX, 'an upload');
     records[index] = whole;
+    shortened.set(whole, record.entries);
   }
   const heads = new Reader(packed.heads);
   const batches: Batch[] = [];
@@ -135,7 +145,7 @@ export function readBatches(packed: Packed): { batches: Batch[]; copiedBytes: nu
     batches.push({ actor: last.actor, from, to, isSplit: head % 2 === IS_SPLIT, records: own });
   }
   refuseUnless(first === records.length, 'an upload');
-  return { batches, copiedBytes };
+  return { batches, copiedBytes, shortened };
 }
 
 const sum = (records: readonly SentRecord[]): number => records.reduce((bytes, record) => bytes + sizeOf(record), 0);

@@ -82,6 +82,7 @@ export class History {
 
   /** Like `Engine.apply`, and keeps the unsent events that the edit replaces. */
   apply(edit: Edit, time: Timestamp): Dot | null {
+    this.runs.noteWriter();
     let before: readonly Entry[] = [];
     let decision = null as Decision | null;
     const decide: Edit['decide'] = (seen, dot) => (decision = edit.decide((before = seen), dot));

@@ -1,32 +1,61 @@
 /**
  * A leaf's own events in the order of writing. Its node record lists its actors, oldest first, and a leaf only ever
  * continues the last one.
+ *
+ * A restored or copied store also finds there the runs of its other copy, in no useful order. So the store notes which
+ * runs it wrote itself, and where they ended. All other events are sent like those of another node.
  */
+import { Reader, Writer } from '../../../crdts/bytes.ts';
 import { Clock, gapsIn } from '../../../crdts/clock.ts';
 import type { Actor, Dot } from '../../../crdts/dot.ts';
 import type { Run } from '../../cluster/node-record.ts';
 import type { Core } from '../core.ts';
 import type { PeerClock } from '../peer-clock.ts';
 
+/** The value has an actor and its last event for each run, with 0 for the latest run. */
+const WRITTEN = 'h\0\0a';
+
 const NO_RUNS: readonly Run[] = [];
 
 export class OwnRuns {
   readonly #core: Core;
-  #listed = NO_RUNS;
+  /** Null if the store has not noted its runs. All listed ones count then. */
+  #written: Map<Actor, number> | null;
+  #listed: readonly Run[] | null = null;
+  #own = NO_RUNS;
   #indexes = new Map<Actor, number>();
 
   constructor(core: Core) {
     this.#core = core;
+    this.#written = readWritten(core.engine.store.get(WRITTEN));
+  }
+
+  /** Call before each write. */
+  noteWriter(): void {
+    const { actor, store } = this.#core.engine;
+    if (actor === null || this.#written?.get(actor) === 0) return;
+    this.#written = new Map(this.#runs.map((run) => [run.actor, Math.max(1, this.#endOf(run))])).set(actor, 0);
+    this.#listed = null;
+    const writer = new Writer();
+    for (const [each, ended] of this.#written) {
+      writer.byteString(each);
+      writer.varint(ended);
+    }
+    store.put(WRITTEN, writer.finish());
   }
 
   get #runs(): readonly Run[] {
     const { identity } = this.#core;
-    const runs = identity.nodes().get(identity.node)?.runs ?? NO_RUNS;
-    if (runs !== this.#listed) {
-      this.#listed = runs;
-      this.#indexes = new Map(runs.map(({ actor }, index) => [actor, index]));
+    const listed = identity.nodes().get(identity.node)?.runs ?? NO_RUNS;
+    if (listed !== this.#listed) {
+      this.#listed = listed;
+      this.#own = listed.flatMap((run) => {
+        const ended = this.#written === null ? run.ended : this.#written.get(run.actor);
+        return ended === undefined ? [] : { ...run, ended };
+      });
+      this.#indexes = new Map(this.#own.map(({ actor }, index) => [actor, index]));
     }
-    return runs;
+    return this.#own;
   }
 
   /** Returns -1 for another node's actor. */
@@ -36,7 +65,7 @@ export class OwnRuns {
 
   /** After a lost right, the clock may lack the last events of an earlier run (`Engine.widen`). */
   #endOf({ actor, ended }: Run): number {
-    return Math.max(ended, this.#core.engine.clock.max(actor));
+    return ended > 0 ? ended : this.#core.engine.clock.max(actor);
   }
 
   /** Includes the actors that the leaf has disowned. */
@@ -88,5 +117,17 @@ export class OwnRuns {
       const [from, to] = [run.actor === position?.actor ? position.n : 1, this.#endOf(run)];
       if (from <= to) yield { actor: run.actor, from, to };
     }
+  }
+}
+
+/** Returns null if the value is absent or corrupt. */
+function readWritten(value: Uint8Array | undefined): Map<Actor, number> | null {
+  if (value === undefined) return null;
+  const written = new Map<Actor, number>();
+  try {
+    for (const reader = new Reader(value); !reader.done; ) written.set(reader.byteString(8) as Actor, reader.varint());
+    return written;
+  } catch {
+    return null;
   }
 }

@@ -39,7 +39,7 @@ export function receiveUpload(parts: UploadParts, message: Upload): boolean {
   };
   if (message.acked < link.refused) return false;
   checkWeight(message.records, trust.causalContextBytesMax);
-  const { batches, copiedBytes } = readBatches(message);
+  const { batches, copiedBytes, shortened } = readBatches(message);
   if (copiedBytes > 0 && link.rewrites?.payForPayloads(copiedBytes) === false)
     return refuse('large record changed too often');
   const unsent = readClock(link, message.unsent);
@@ -49,26 +49,42 @@ export function receiveUpload(parts: UploadParts, message: Upload): boolean {
   const seen = { covered, ahead: peer.ahead.minus(unsent) };
   const all = batches.flatMap(({ records }) => records);
   if (!all.every(isWellFormed)) return refuse('record');
+  if (!trust.mayAfford(all)) return refuse('large record changed too often');
   trust.checkRecords(all);
-  if (trust.affordable(all, seen.ahead).length < all.length) return false;
   const heldCount = parts.isJudged ? 0 : null;
   const isOneOfMany = batches.length > 1;
-  return batches.every((batch) => {
+  return batches.every((batch, index) => {
     const { actor, from, to, isSplit } = batch;
     const records = batch.records.map((each) => (each.isPartial ? withChainContext(each) : each));
     later.remove(actor, 1, to);
     refuseUnless(new Set(records.map(({ path }) => path)).size === records.length, 'a repeated path');
     if (!trust.mayAfford(records)) return refuse('large record changed too often');
-    if (!records.every((record) => trust.mayKeep(record, heldCount, covered))) return refuse('record');
+    if (!batch.records.every((each) => trust.mayKeep(each, heldCount, covered, shortened.get(each))))
+      return refuse('record');
+    // Each batch stores its own copy of what the leaf had seen. As in any message, one copy is free.
+    if (index > 0 && link.rewrites?.payForCopy(seen.ahead.intervalCount) === false)
+      return refuse('too many causal contexts');
+    if (trust.affordable(records, seen.ahead).length < records.length) return false;
     const range = new Clock();
     range.add(actor, from, to);
     // The first event of an actor writes the node record that makes it the leaf's own.
     if (from > 1 && link.rights?.ownOf(range).isEmpty) return false;
     checkNewRange(engine.clock, actor, from);
+    if (isSplit && mayBeElsewhere(core, range)) return refuse('split batch that another member may have');
     if (!take({ ...batch, records }, seen, isOneOfMany)) return false;
     link.rights?.checkOwn(range);
     // The other events of the batch were replaced within it.
     if (!isSplit && !engine.clock.contains(range)) complete(range, isOneOfMany);
     return true;
   });
+}
+
+/** Another member may have accepted the whole batch before the right was lost. Reverting the rest would then tear it. */
+function mayBeElsewhere({ holders, identity, memberLinks, space }: Core, events: Clock): boolean {
+  space?.demand();
+  const lacksThem = (node: string): boolean =>
+    [...memberLinks].some(
+      ({ isReady, info, peer }) => isReady && info?.node === node && peer.ahead.intersect(events).isEmpty,
+    );
+  return [...holders.listed()].some((node) => node !== identity.node && !lacksThem(node));
 }

@@ -21,7 +21,7 @@ import type { Link } from '../link.ts';
 import type { Outbox } from '../outbox.ts';
 import { encodeClock } from '../wire-clock.ts';
 import { BatchReader } from './batch-reader.ts';
-import { type Batch, BatchWriter } from './format.ts';
+import { type Batch, BATCHES_MAX, BatchWriter } from './format.ts';
 import type { History } from './history.ts';
 
 /** Longer: a write waits longer for a member that has stopped answering. Shorter: two members judge it more often. */
@@ -64,6 +64,8 @@ export class Upload {
   #hasTurn = false;
   #stall: Wait | null = null;
   #gap: Wait | null = null;
+  /** The batches sent since nothing was in flight. */
+  #burstCount = 0;
 
   constructor(core: Core, link: Link, outbox: Outbox, uploads: Uploads, onSent: (path: Path) => void) {
     this.#core = core;
@@ -202,7 +204,10 @@ export class Upload {
       acked: this.#outbox.acked,
       unsent: encodeClock(this.#uploads.history.runs.allFrom({ actor: first.actor, n: first.from })),
     } as const;
-    this.#outbox.sendDots({ ...head, ...packed }, dots, isLast);
+    this.#burstCount = (this.#outbox.isEmpty ? 0 : this.#burstCount) + writer.batches.length;
+    // A member judges all that has arrived before it serves anyone else, and a window holds thousands of keystrokes.
+    const isEnough = this.#link.info?.judges === true && this.#burstCount >= BATCHES_MAX;
+    this.#outbox.sendDots({ ...head, ...packed }, dots, isLast || isEnough);
     return true;
   }
 }
