@@ -11,7 +11,7 @@
  * An event is forgotten once all connected members have it. Beyond `bytesMax`, the whole history is forgotten, and the
  * writes so far are sent by anti-entropy rounds. No write is lost, but their batches may then arrive in parts.
  */
-import { Reader, refuseUnless, Writer } from '../../../crdts/bytes.ts';
+import { type Reader, Writer } from '../../../crdts/bytes.ts';
 import { Clock, clockOf } from '../../../crdts/clock.ts';
 import { crc32 } from '../../../crdts/crc32.ts';
 import type { Actor, Dot } from '../../../crdts/dot.ts';
@@ -21,6 +21,7 @@ import { type Entry, NO_BYTES, readRow, without, writeRow } from '../../../crdts
 import { dotOfKey, keyOfDot } from '../../../crdts/records.ts';
 import type { Key } from '../../../crdts/store.ts';
 import type { Timestamp } from '../../../crdts/timestamp.ts';
+import { readChecksummed } from '../checksummed.ts';
 import type { Core } from '../core.ts';
 import { diff, patch } from './diff.ts';
 import { OwnRuns } from './own-runs.ts';
@@ -73,9 +74,9 @@ export class History {
     this.runs = new OwnRuns(core);
     this.#core = core;
     this.#bytesMax = bytesMax;
-    this.#start = decoded(store.get(START), readDot);
+    this.#start = readChecksummed(store.get(START), readDot);
     for (const [key, value] of store.range(SPARED, endOfPrefix(SPARED)))
-      decoded(value, (reader) => this.#spare(reader.byteStringBlob(), dotAt(key), Clock.read(reader)));
+      readChecksummed(value, (reader) => this.#spare(reader.byteStringBlob(), dotAt(key), Clock.read(reader)));
   }
 
   // ---------------------------------------------------------------- writing
@@ -160,7 +161,7 @@ export class History {
       .walk(this.runs.allFrom(this.#start), Infinity)
       .flatMap((dot) => (isForbidden(dot.path) && engine.storedEntry(dot.path, dot)) || []);
     const replaced = [...engine.store.range(REPLACED, SPARED)]
-      .flatMap(([, value]) => decoded(value, readReplaced) ?? [])
+      .flatMap(([, value]) => readChecksummed(value, readReplaced) ?? [])
       .filter(({ path }) => isForbidden(path));
     for (const entry of [...held, ...replaced.map((each) => each.entry)])
       this.#putReplaced({ path: WITHHELD_PATH, entry: { ...entry, body: NO_BYTES }, size: 0, by: entry });
@@ -222,7 +223,7 @@ export class History {
 
   /** Returns null if the event is held, forgotten or corrupt. */
   replaced(dot: Dot): Replaced | null {
-    return decoded(this.#core.engine.store.get(keyAt(REPLACED, dot)), readReplaced);
+    return readChecksummed(this.#core.engine.store.get(keyAt(REPLACED, dot)), readReplaced);
   }
 
   /**
@@ -272,16 +273,4 @@ const readDot = (reader: Reader): Dot => ({ actor: reader.byteString(8) as Actor
 function readReplaced(reader: Reader): Replaced {
   const [path, size, by] = [reader.byteStringBlob(), reader.varint(), readDot(reader)];
   return { path, size, by, entry: readRow(reader).entries[0] as Entry };
-}
-
-/** Returns null if the value is absent or corrupt. */
-function decoded<Result>(value: Uint8Array | undefined, read: (reader: Reader) => Result): Result | null {
-  if (value === undefined) return null;
-  try {
-    const reader = new Reader(value);
-    refuseUnless(reader.varint() === crc32(value.subarray(reader.at)), 'the history');
-    return read(reader);
-  } catch {
-    return null;
-  }
 }
