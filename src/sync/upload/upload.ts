@@ -117,6 +117,9 @@ export class Upload {
   }
 
   #pause(first: Dot, nowMs: number): void {
+    const { refusalDots } = this.#link;
+    // The member postpones refusals until the earlier notices are here, which may take long on a slow link.
+    if (refusalDots !== null && !this.#core.engine.clock.contains(refusalDots)) this.#stall = null;
     const stalledMs = nowMs - (this.#stall = waitFor(first, this.#stall, nowMs)).sinceMs;
     this.#retryMs = nowMs + Math.min(Math.max(RETRY_MS_MIN, stalledMs / 2), RETRY_MS_MAX);
     if (stalledMs >= STALL_MS) this.#turnOff('upload: stalled');

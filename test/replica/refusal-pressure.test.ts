@@ -1,0 +1,52 @@
+/** A member postpones refusals while their notices are on the way. That must not make the leaf give up its upload. */
+import { expect, test } from 'vitest';
+import { keyPrefix, typed } from '../../crdts/path.ts';
+import { setRegister } from '../../crdts/types/register.ts';
+import { roleInNodeWith } from '../../src/replica/roles.ts';
+import type { Rule } from '../../src/replica/rules/rule.ts';
+import { refusalsIn } from '../../src/replica/stored-refusals.ts';
+import { World } from '../support/wire.ts';
+
+function offline() {
+  const world = new World();
+  const rule: Rule = ({ newValue }) => !(newValue as string).startsWith('bad');
+  const member = world.node('member', { makeRole: roleInNodeWith([rule]) });
+  const leaf = world.node('leaf', { role: 'leaf' });
+  const link = world.connect(leaf, member);
+  world.run(1_000);
+  world.cut(link);
+  return { world, member, leaf };
+}
+
+test('more refusals than fit in transit take no accepted batch with them', () => {
+  const { world, member, leaf } = offline();
+  const keys = Array.from({ length: 600 }, (_, n) => `k/${n}`);
+  for (const key of keys) for (const value of ['good', 'bad']) leaf.data.register(key).set(value);
+  world.connect(leaf, member);
+  world.run(5_000);
+  expect([member.count('rules: postponed') > 0, leaf.count('upload: stalled')]).toEqual([true, 0]);
+  expect(keys.filter((key) => leaf.data.register(key).get() !== 'good')).toEqual([]);
+  expect([...refusalsIn(leaf.store)]).toHaveLength(keys.length);
+}, 60_000);
+
+test('an upload waits for a large notice on a slow link', () => {
+  const { world, member, leaf } = offline();
+  const large = `bad${'x'.repeat(1_000_000)}`;
+  const edits = ['a', 'b', 'c'].map((key) => setRegister(typed(keyPrefix(key), 'register'), large, 0));
+  leaf.replica.write(edits, world.now());
+  for (const value of ['bad', 'good', 'bad']) leaf.data.register('title').set(value);
+  const queue: Uint8Array[] = [];
+  world.tap = ({ from, bytes }) => (from === 'member' && queue.push(bytes) > 0 ? null : bytes);
+  const link = world.connect(leaf, member);
+  // The member's messages arrive at 80 kB/s.
+  for (let step = 0, credit = 0; step < 900; step++) {
+    world.run(100);
+    credit = queue.length === 0 ? 0 : credit + 8_000;
+    while (queue[0] !== undefined && queue[0].length <= credit) {
+      credit -= queue[0].length;
+      leaf.replica.receive(link, queue.shift() as Uint8Array, world.now());
+    }
+  }
+  expect([leaf.closed, member.closed, member.count('rules: postponed') > 0]).toEqual([[], [], true]);
+  expect([leaf.count('upload: stalled'), leaf.data.register('title').get()]).toEqual([0, 'good']);
+}, 60_000);
