@@ -18,6 +18,7 @@ import type { StoredRefusal } from '../replica/stored-refusals.ts';
 import type { Store, SyncedOptions } from '../store/store.ts';
 import type { LeafMemory } from '../store/standing.ts';
 import type { WritingHost } from '../store/store-host.ts';
+import type { UndoNote } from '../store/undo-log.ts';
 import { editOf } from './intent.ts';
 import type { OwnWrites } from './own-writes.ts';
 import { rescued } from './rescue.ts';
@@ -341,6 +342,7 @@ function answersOf({ store, node, host }: LeadingParts): {
     forget: (key: string) => host.slot?.forget?.(key),
     changeRefusals: (removed: readonly string[], added: readonly StoredRefusal[]) =>
       host.slot?.changeRefusals?.(removed, added),
+    noteUndos: (notes: readonly UndoNote[]) => host.slot?.noteUndos?.(notes),
     copies: store.copies.bind(store),
     join: store.join.bind(store),
     remove: store.remove.bind(store),

@@ -98,6 +98,13 @@ export class PageStore extends Handles<Write> implements Shown {
         removed,
         added,
       );
+    at.host.slot.noteUndos = (notes) =>
+      at.wherever(
+        async (store) => (store as unknown as { host: WritingHost }).host.slot?.noteUndos?.(notes),
+        'noteUndos',
+        {},
+        notes,
+      );
     this.#config = config;
     this.#at = at;
     this.#words = new BroadcastChannel(`hearsay: ${config.name} (presence)`);

@@ -10,7 +10,8 @@
  *     do (refused), type on          the second write is on the undo stack
  *     do (refused), undo             nothing is on a stack, and the undo is *surplus*
  *
- * A surplus turn repeats the direction of the one before it. It must not change a counter, so it is repaired.
+ * A surplus turn repeats the direction of the one before it. It must not change a counter, so the store takes its
+ * additions back (undo-notes.ts).
  *
  * Turns that are on no stack are *spare*. A leaf keeps them for refusals that are still to come, and gives them up
  * first at a limit. A turn that is given up counts as accepted.
@@ -131,13 +132,15 @@ export class Stacks {
   /** Returns the edits that correct the accepted undos and redos among the first `count` turns. See `Step.repairs`. */
   repairs(count: number, nowMs: number): Edit[] {
     const all = this.#all();
-    const steps = new Map(all.map(({ number, step }) => [number, step]));
+    const turns = new Map(all.map((turn) => [turn.number, turn]));
     const runs = [...new Set(all.map(({ action }) => action))].map(runsOf);
     const surplus = new Set(runs.flatMap((each) => each.flatMap((run, i) => run.slice(Math.min(i, 1)))));
     const edits = all.flatMap((turn) => {
-      const reverted = steps.get(turn.reverts);
+      const reverted = turns.get(turn.reverts);
       if (reverted === undefined || turn.isRefused || turn.number > count) return [];
-      return turn.step.repairs(reverted, surplus.has(turn), nowMs);
+      if (surplus.has(turn)) turn.step.discountAdditions();
+      const counts = !surplus.has(turn) && !surplus.has(reverted);
+      return turn.step.repairs(reverted.step, counts, nowMs);
     });
     this.#rebuild();
     return edits;
@@ -222,6 +225,19 @@ export class Stacks {
       if (trace.changes.length === 0 && this.traces.get(path) === trace) this.traces.delete(path);
     }
   }
+}
+
+/** Returns the write of the turn, then that of the turn which it has reverted, and so on, while they may be refused. */
+export function writesUpTo(last: Turn): Write[] {
+  const writes: Write[] = [];
+  let wanted = last.number;
+  for (const { number, reverts, write } of last.action.turns.toReversed()) {
+    if (number !== wanted) continue;
+    if (write === undefined) break;
+    writes.push(write);
+    wanted = reverts;
+  }
+  return writes;
 }
 
 /** Splits the accepted turns wherever the direction changes. The first run has those before any change. */

@@ -158,11 +158,19 @@ export class Step {
     }
   }
 
+  /** Notes that the store takes back what this step has added to counters. */
+  discountAdditions(): void {
+    for (const change of this.changes.filter(({ after }) => after !== undefined)) {
+      change.trace.discount(change);
+      change.amount = 0n;
+    }
+  }
+
   /**
    * This step has reverted `earlier`, perhaps before a refusal was known. Returns the edits that make up the difference
-   * to what it would do now, and takes them as written. With `isSurplus`, it would do nothing to counters.
+   * to what it would do now, and takes them as written. Counters are left alone unless `withCounters` is set.
    */
-  repairs(earlier: Step, isSurplus: boolean, nowMs: number): Edit[] {
+  repairs(earlier: Step, withCounters: boolean, nowMs: number): Edit[] {
     const host = hostOf(this.#source.store);
     const own = new Map(this.changes.map((change) => [change.trace, change]));
     const edits: Edit[] = [];
@@ -171,8 +179,8 @@ export class Step {
       const inverse = own.get(trace);
       const isIntact = (): boolean => trace.check(host.entries(path), nowMs);
       if (isCounter(path)) {
-        if (inverse === undefined) continue;
-        const excess = inverse.amount + (isSurplus ? 0n : change.amount);
+        if (!withCounters || inverse?.after === undefined) continue;
+        const excess = inverse.amount + change.amount;
         inverse.amount -= excess;
         if (excess !== 0n && !trace.discount(inverse, excess) && isIntact()) edits.push(...additions(path, -excess));
       } else if (!isSame(before, seen) && isSame((inverse ?? change).after, seen)) {
@@ -217,8 +225,8 @@ export class Step {
     return false;
   }
 
-  /** Returns the edits that revert what can still be reverted. */
-  edits(nowMs: number): Edit[] {
+  /** Returns the edits that revert what can still be reverted. `traces` are those of the whole history. */
+  edits(traces: Traces, nowMs: number): Edit[] {
     const host = hostOf(this.#source.store);
     const plan: Plan = new Map();
     for (const change of this.changes.filter(isEffective)) {
@@ -228,7 +236,7 @@ export class Step {
         plan.set(path, reverted(change, entries, nowMs));
     }
     for (const [prefix, unit] of this.#units) {
-      if (!this.#planUnit(prefix, unit, plan, nowMs)) for (const { path } of unit.changes) plan.delete(path);
+      if (!this.#planUnit(prefix, unit, plan, traces, nowMs)) for (const { path } of unit.changes) plan.delete(path);
     }
     this.#planMoves(plan, nowMs);
 
@@ -243,11 +251,12 @@ export class Step {
   }
 
   /** Adjusts the plan for one unit. Returns false if the unit must be left alone. */
-  #planUnit(prefix: Path, unit: Unit, plan: Plan, nowMs: number): boolean {
+  #planUnit(prefix: Path, unit: Unit, plan: Plan, traces: Traces, nowMs: number): boolean {
     const exists = this.#exists(prefix, unit.isRow, nowMs);
     // An insert is an edit if the delete before it was refused.
     unit.existedBefore ||= unit.changes.some(({ path, before }) => path === prefix + ID && before !== undefined);
-    if (unit.existedAfter) return exists && (unit.existedBefore || this.#planRemoval(prefix, unit, plan, nowMs));
+    if (unit.existedAfter)
+      return exists && (unit.existedBefore || this.#planRemoval(prefix, unit, plan, traces, nowMs));
     if (!unit.isRow) return true;
     if (exists || !plan.has(prefix + ID)) return false;
     const host = hostOf(this.#source.store);
@@ -257,7 +266,7 @@ export class Step {
   }
 
   /** Plans to remove a unit that the step created. Returns false if others have changed it. */
-  #planRemoval(prefix: Path, { changes, move }: Unit, plan: Plan, nowMs: number): boolean {
+  #planRemoval(prefix: Path, { changes, move }: Unit, plan: Plan, traces: Traces, nowMs: number): boolean {
     const host = hostOf(this.#source.store);
     if (changes.some((change) => isEffective(change) && !plan.has(change.path))) return false;
     if (move !== undefined && !isSame(move.value, this.#stored(move.path, nowMs))) return false;
@@ -267,7 +276,8 @@ export class Step {
       const isEmpty = isCounter(path)
         ? counterValue(entries) === (changes.find((change) => change.path === path)?.amount ?? 0n)
         : isEditedFlag(this.#source, path) || this.#planned(path, plan, nowMs) === undefined;
-      if (!isEmpty) return false;
+      // A refusal may bring back what this tab wrote to an earlier row with the same id.
+      if (!isEmpty && traces.get(path)?.isAllOwn(entries, nowMs) !== true) return false;
       removed.push(path);
     }
     for (const path of removed) plan.set(path, { value: undefined, edits: [removalOf(path)] });
@@ -324,6 +334,8 @@ interface Outcome {
 
 type Plan = Map<Path, Outcome>;
 
+type Traces = ReadonlyMap<Path, Trace>;
+
 function reverted({ path, trace, before, amount }: Change, entries: readonly Entry[], nowMs: number): Outcome {
   if (isCounter(path)) {
     // Nobody else has added to a counter that the step created, so the key can go.
@@ -348,15 +360,17 @@ function restored({ path, before, amount }: Change, entries: readonly Entry[], n
   return { value, edits: value === undefined ? [] : [overwrite(path, value.body, value.expires)] };
 }
 
-/** One addition is limited to the safe integers. */
-function additions(path: Path, sum: bigint): Edit[] {
+const additions = (path: Path, sum: bigint): Edit[] => safeAmounts(sum).map((amount) => addToCounter(path, amount));
+
+/** Splits a sum, because one addition is limited to the safe integers. */
+export function safeAmounts(sum: bigint): number[] {
   const most = BigInt(Number.MAX_SAFE_INTEGER);
-  const edits: Edit[] = [];
+  const amounts: number[] = [];
   let rest = sum;
   do {
     const amount = rest > most ? most : rest < -most ? -most : rest;
-    edits.push(addToCounter(path, Number(amount)));
+    amounts.push(Number(amount));
     rest -= amount;
   } while (rest !== 0n);
-  return edits;
+  return amounts;
 }

@@ -112,6 +112,11 @@ export abstract class Trace {
     return [];
   }
 
+  /** Whether this tab is known to have created the record, and to be its only writer. */
+  isAllOwn(_entries: readonly Entry[], _nowMs: number): boolean {
+    return false;
+  }
+
   /** Returns the accepted changes that follow `change`. */
   after(change: Change): Change[] {
     return this.changes.filter(({ number, isRefused }) => number > change.number && !isRefused);
@@ -200,6 +205,12 @@ class ValueTrace extends Trace {
     // The correction may still be on its way.
     const current = last?.isRefused && isSame(own, last.after) ? last.before : own;
     return isSame(unexpired(current, nowMs), unexpired(final, nowMs));
+  }
+
+  override isAllOwn(entries: readonly Entry[], nowMs: number): boolean {
+    const [first] = this.changes;
+    const isCreated = first?.number === 1 && first.replaced === undefined;
+    return isCreated && this.check(entries, nowMs) && this.concurrent(entries, nowMs).length === 0;
   }
 
   override concurrent(entries: readonly Entry[], nowMs: number): readonly Entry[] {

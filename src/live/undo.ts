@@ -9,22 +9,22 @@
  */
 import type { Clock } from '../../crdts/clock.ts';
 import { documentsAt } from '../../crdts/chunk-path.ts';
-import type { Dot } from '../../crdts/dot.ts';
 import { HearsayError } from '../../crdts/error.ts';
 import { keysPrefix, type Path } from '../../crdts/path.ts';
 import type { Entry } from '../../crdts/record.ts';
 import { check, checkNames, isCount } from '../node/checks.ts';
 import { BATCH_BYTES_MAX, BATCH_OPERATIONS_MAX } from '../node/limits.ts';
 import type { Write } from '../node/write.ts';
-import { SLICE_RECORDS } from '../replica/removals.ts';
 import type { AppStore } from '../store/app-store.ts';
 import { refusalsOf } from '../store/refusals.ts';
 import type { WritingHost } from '../store/store-host.ts';
+import { isRefused } from '../store/undo-log.ts';
 import { type Live, LiveValue, reportErrors } from './live.ts';
 import { onRights } from './rights.ts';
 import { hostOf, type Source, sourceOf } from './source.ts';
 import { type FileChange, UndoFiles } from './undo-files.ts';
-import { Stacks, type Turn } from './undo-stacks.ts';
+import { UndoNotes } from './undo-notes.ts';
+import { Stacks, type Turn, writesUpTo } from './undo-stacks.ts';
 import { isEditedFlag, Step, type Written } from './undo-step.ts';
 import { newTrace } from './undo-trace.ts';
 import { isUnrecorded, unrecorded } from './unrecorded.ts';
@@ -56,6 +56,8 @@ export class UndoHistory {
   readonly #files: UndoFiles;
   /** The events of this device that members have refused. Undefined on a member. */
   readonly #refusals: { readonly dots: Clock } | undefined;
+  /** Undefined on a member. */
+  readonly #notes: UndoNotes | undefined;
   /** The refused events that the stacks know of. */
   #refused: Clock | undefined;
   /** The monotonic time until which a write may join the last step. */
@@ -86,6 +88,7 @@ export class UndoHistory {
     this.#groupMs = groupMs;
     const refusals = this.#source.store.status().leaf && refusalsOf(this.#host.slot);
     this.#refusals = refusals;
+    this.#notes = refusals && new UndoNotes(this.#source);
     this.#stacks = new Stacks({ stepsMax, bytesMax, mayBeRefused: refusals !== undefined });
     this.#files = new UndoFiles(this.#source, (path) => this.#isRecorded(path));
     const follow = (wake: () => void): (() => void) => {
@@ -153,7 +156,8 @@ export class UndoHistory {
 
   /** Returns undefined if nothing of the step can be reverted. */
   #revertTurn(turn: Turn): Write | undefined {
-    const { edits, changes, start } = this.#files.plan(turn.step.files, turn.step.edits(this.#host.nowMs()));
+    const recordEdits = turn.step.edits(this.#stacks.traces, this.#host.nowMs());
+    const { edits, changes, start } = this.#files.plan(turn.step.files, recordEdits);
     if (edits.length + changes.length === 0) return undefined;
     this.#reverting = { turn, files: changes };
     // Other histories of this store treat the write as somebody else's.
@@ -178,6 +182,7 @@ export class UndoHistory {
     if (reverting === null) this.#dropRefused();
     const nowMs = this.#host.nowMs();
     const records = this.#follow(touched, reverting !== null || !isUnrecorded(this.#source), nowMs);
+    this.#notes?.written(records, write, reverting === null ? [] : writesUpTo(reverting.turn));
     if (records.length > BATCH_OPERATIONS_MAX) return this.clear();
     this.#record(records, reverting?.files ?? this.#files.changesIn(records, nowMs), write, reverting?.turn);
   }
@@ -200,7 +205,7 @@ export class UndoHistory {
     const refused = this.#refusals?.dots;
     if (refused === undefined || refused.isEmpty || refused === this.#refused) return;
     this.#refused = refused;
-    if (!this.#stacks.refuse((write) => isRefused(write, refused))) return;
+    if (!this.#stacks.refuse(({ dots }) => isRefused(dots, refused))) return;
     this.#wake();
     this.#isRepairDue = true;
     // It fails if the store closes, or if a key may no longer be written.
@@ -208,8 +213,8 @@ export class UndoHistory {
   }
 
   /**
-   * An undo that was made before a refusal was known may have subtracted an amount that was never added, or restored a
-   * refused value. This corrects it. It first waits for the verdict on that undo, which may be refused too.
+   * An undo that was made before a refusal was known may have restored a refused value or amount. This corrects it. It
+   * first waits for the verdict on that undo, which may be refused too.
    */
   async #repair(): Promise<void> {
     const { signal } = (this.#waiting = new AbortController());
@@ -284,12 +289,6 @@ export class UndoHistory {
   #wake(): void {
     for (const wake of [...this.#wakes]) wake();
   }
-}
-
-/** Members of earlier releases report only some dots of a batch. A large delete is several batches. */
-function isRefused({ dots }: Write, refused: Clock): boolean {
-  const isIn = ({ actor, n }: Dot): boolean => refused.has(actor, n);
-  return dots.length > SLICE_RECORDS ? dots.every(isIn) : dots.some(isIn);
 }
 
 const isSameRecord = (a: readonly Entry[], b: readonly Entry[]): boolean =>

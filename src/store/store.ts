@@ -45,6 +45,7 @@ import type { PortRefusal, Served, Platform, SpacesStatus } from './platform.ts'
 import { type Demand, StoreHost } from './store-host.ts';
 import { checkWait, checkWriteOptions, Session, View, type WriteOptions } from './view.ts';
 import type { Watch, WatchOptions } from './watch.ts';
+import { UndoLog } from './undo-log.ts';
 import { Watches } from './watches.ts';
 
 /** A listener that throws or rejects is logged with `console.error`, and affects neither the store nor other listeners. */
@@ -208,6 +209,7 @@ export class Store extends Handles<Write> {
   readonly #sessions: Sessions;
   readonly #peers: Network;
   readonly #standing: Standing;
+  readonly #undoLog: UndoLog;
   readonly #signIn: SignIn | undefined;
   readonly #export: () => Promise<string>;
   readonly #interests: () => Prefixes;
@@ -292,6 +294,11 @@ export class Store extends Handles<Write> {
       node.change((core) => core.refusals?.change(removed, added));
       await node.flush();
     };
+    this.#undoLog = new UndoLog(node, replica.engine, () => node.flush().then(() => this.synced()));
+    host.slot.noteUndos = async (notes) => {
+      this.#undoLog.add(notes);
+      await node.flush();
+    };
     platform.hosted?.(host, node);
     this.#platform = platform;
     this.#config = config;
@@ -350,6 +357,7 @@ export class Store extends Handles<Write> {
     });
     if (signingIn !== undefined) await signingIn;
     this.#peers.start();
+    this.#undoLog.start();
     await this.#node.flush();
     if (where !== null) {
       this.#served = await this.#platform.serve({
@@ -633,9 +641,11 @@ export class Store extends Handles<Write> {
     checkWait(options);
     this.#refuseWhenOver();
     this.#emitter.emitSafely('flushing');
+    const judged = this.#undoLog.waitBegins();
     const synced = this.#standing.synced(options);
     this.#moved();
     await synced;
+    judged();
     this.#emitter.emitSafely('caughtUp');
   }
 

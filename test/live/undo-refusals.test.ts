@@ -13,7 +13,7 @@ import { eventually } from '../support/eventually.ts';
 import { openLeaf, openProxied } from '../support/files.ts';
 import { fakeLocalStorage } from '../support/local-storage.ts';
 import { spacesOption } from '../support/spaces.ts';
-import { afterEachTidy, later, openStore, QUICK, until } from '../support/stores.ts';
+import { afterEachTidy, later, openStore, QUICK, temporaryDir, until } from '../support/stores.ts';
 
 Object.assign(globalThis, { localStorage: fakeLocalStorage(), WebSocket });
 afterEachTidy();
@@ -21,10 +21,12 @@ afterEachTidy();
 const key = generateKey();
 const tokenOf = (user: string, quotaBytes?: number): string => issueToken(key, { user, write: [''], quotaBytes });
 let pageCount = 0;
+const tabs: Store[] = [];
 
 async function openTab(options: OpenOptions): Promise<Store> {
   const tab = await openPage({ name: `refusals ${pageCount}`, ...options });
   later(() => tab.close());
+  tabs.push(tab);
   return tab;
 }
 
@@ -184,6 +186,24 @@ describe.each(Object.keys(DEVICES) as Device[])('on %s', { timeout: 120_000 }, (
     await fc.assert(property, { numRuns: runs(8) });
   });
 
+  test('after any writes, undos and redos ahead of their verdicts, undoing everything leaves nothing', async () => {
+    const { store, history, settle } = await setUp(device);
+    let value = 0;
+    const property = fc.asyncProperty(storyFor(store), async (steps) => {
+      history.clear();
+      const { shown, write } = dataOf(store, `story${++value}`);
+      const empty = shown();
+      // No verdict can arrive within one turn, which saves the wait for a new connection.
+      for (const { what, pick, isRefused } of steps)
+        void (what === 'undo' || what === 'redo' ? history[what]() : write(what, pick, ++value, isRefused));
+      await settle();
+      while (history.undo());
+      await settle();
+      expect(shown()).toEqual(empty);
+    });
+    await fc.assert(property, { numRuns: runs(25) });
+  });
+
   test.each([
     [['ab', 'bad', 'abc'], 'abc'],
     [['bad', 'ab', 'bad'], 'ab'],
@@ -231,6 +251,61 @@ describe.each(Object.keys(DEVICES) as Device[])('on %s', { timeout: 120_000 }, (
     expect(rows.get('1')).toMatchObject({ title: 1, votes: 3 });
     await history.undo();
     expect(rows.get('1')).toBeUndefined();
+  });
+
+  test('an undo of an insert removes what a refusal brought back of an earlier row with that id', async () => {
+    const { store, history, settle } = await setUp(device);
+    const { shown, write } = dataOf(store, 'data');
+    const empty = shown();
+    // The undo is refused too, because it restores the bad mark.
+    void [write('insertRow', 0, 1, true), write('editRow', 0, 2, false), history.undo()];
+    void [write('deleteRow', 0, 3, false), write('insertRow', 0, 4, false)];
+    await settle();
+    await history.undo();
+    expect(shown()).toEqual({ ...(empty as object), mark: 3 });
+  });
+
+  test.each([
+    ['do! undo', 0],
+    ['do! undo redo', 5],
+    ['do undo! redo', 5],
+    ['do undo! redo undo', 0],
+    ['do! undo! redo', 5],
+    ['do! undo reset', -7],
+    ['do! undo reset!', 0],
+    ['do! undo reset! add reset', -7],
+  ])('"%s" changes a counter by %i, also if the device restarts before the verdicts', async (story, change) => {
+    const steps = story.split(' ');
+    // Each batch changes the counter once, so its number tells whether it is marked.
+    let batchCount = Number.NEGATIVE_INFINITY;
+    const validate: Rule = ({ type }) => type !== 'counter' || steps[batchCount++]?.endsWith('!') !== true;
+    for (const restarts of [false, true]) {
+      pageCount++;
+      batchCount = Number.NEGATIVE_INFINITY;
+      const { member, proxy } = await openProxied({ key, validate, pace: QUICK, spaces: spacesOption() });
+      if (device === 'a named space') await member.spaces.enable({ copies: 1 });
+      const place = device === 'a follower tab' ? {} : { storage: undefined, dir: temporaryDir() };
+      const options = { ...place, join: [proxy.url], token: tokenOf('ann') };
+      let store = await DEVICES[device](options);
+      const count = store.counter('n');
+      await count.add(7);
+      await store.synced();
+      const { undo, redo } = undoHistory(store);
+      const acts = { undo, redo, do: () => count.add(5), add: () => count.add(1), reset: () => count.reset() };
+      proxy.cut();
+      batchCount = 0;
+      for (const step of steps) await acts[step.replace('!', '') as 'do']();
+      await store.flush();
+      if (restarts) {
+        for (const each of [store, ...tabs.splice(0)]) await each.close();
+        store = await DEVICES[device](options);
+      }
+      proxy.mend();
+      // The correction needs no call.
+      if (restarts) await until(() => store.status().leaf?.onlyHere === 0 && store.counter('n').get() === 7 + change);
+      for (const _ of [1, 2]) await store.synced();
+      expect(store.counter('n').get()).toBe(7 + change);
+    }
   });
 
   test('an undo of a reset does not restore an addition that was refused', async () => {

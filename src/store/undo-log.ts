@@ -1,0 +1,179 @@
+/**
+ * Corrects counters after an undo or redo whose step a member has refused.
+ *
+ *     +5 (refused), undo: −5 (accepted)      the correction adds 5
+ *
+ * The verdicts on offline work often arrive after the tab or process that wrote it has ended. So an undo history leaves
+ * a *note* on the leaf for each undo or redo that adds to a counter (src/live/undo-notes.ts). Whoever has the store
+ * open waits for the verdicts, and deletes each note in the commit of its correction.
+ *
+ * The writes of one step alternate: do, undo, redo. An accepted one is *surplus* if it repeats the direction of the last
+ * accepted one. That is so if an odd number of refused writes directly precedes it. Its additions are then taken back.
+ *
+ *     h n <number>    one note, as JSON
+ */
+import { decodeUtf8, encodeUtf8 } from '../../crdts/bytes.ts';
+import { Clock, dotsOf } from '../../crdts/clock.ts';
+import type { Actor, Dot } from '../../crdts/dot.ts';
+import type { Edit, Engine } from '../../crdts/engine.ts';
+import { hasCode } from '../../crdts/error.ts';
+import { endOfPrefix, type Path } from '../../crdts/path.ts';
+import { ofKind } from '../../crdts/record.ts';
+import { keyOfNumber, numberOfKey } from '../../crdts/records.ts';
+import type { Key } from '../../crdts/store.ts';
+import { addToCounter, chainBegin } from '../../crdts/types/counter.ts';
+import type { Node } from '../node/node.ts';
+import { SLICE_RECORDS } from '../replica/removals.ts';
+import { refusedDotsOf, stateIn } from '../replica/stored-refusals.ts';
+
+const NOTES: Key = 'h\0\0n';
+
+/** About 40,000 undos without a connection. Further ones are not corrected. */
+const BYTES_MAX = 8 * 2 ** 20;
+
+/** The dots of one write. */
+export type Runs = readonly (readonly [actor: Actor, from: number, to: number])[];
+
+export interface UndoNote {
+  readonly runs: Runs;
+  /** The write that this one has reverted, then the write that that one has reverted, and so on. */
+  readonly reverted: readonly Runs[];
+  /** What an undo or redo has added to counters. */
+  readonly additions: readonly (readonly [Path, number])[];
+  /** The counters of earlier notes that the write has reset. */
+  readonly resets: readonly Path[];
+}
+
+export class UndoLog {
+  readonly #node: Node;
+  readonly #engine: Engine;
+  readonly #synced: () => Promise<void>;
+  /** The stored notes, oldest first. */
+  readonly #notes = new Map<Key, Uint8Array>();
+  #lastNumber = 0;
+  #bytes = 0;
+  #isWaiting = false;
+
+  /** `synced` must call `waitBegins`. */
+  constructor(node: Node, engine: Engine, synced: () => Promise<void>) {
+    this.#node = node;
+    this.#engine = engine;
+    this.#synced = synced;
+  }
+
+  /** Continues with the notes of earlier runs. */
+  start(): void {
+    for (const [key, bytes] of this.#engine.store.range(NOTES, endOfPrefix(NOTES))) {
+      this.#notes.set(key, Uint8Array.from(bytes));
+      this.#bytes += bytes.length;
+      this.#lastNumber = numberOfKey(key, NOTES.length);
+    }
+    void this.#awaitVerdicts();
+  }
+
+  /** Stores the notes with the next commit. */
+  add(notes: readonly UndoNote[]): void {
+    for (const note of notes) {
+      const isNeeded = note.additions.length > 0 || this.#notes.size > 0;
+      const bytes = encodeUtf8(JSON.stringify(note));
+      // A reset prevents a wrong correction, so it may exceed the limit for longer.
+      if (isNeeded && this.#bytes + bytes.length <= BYTES_MAX * (note.resets.length > 0 ? 2 : 1))
+        this.#set(NOTES + keyOfNumber(++this.#lastNumber), bytes);
+    }
+    void this.#awaitVerdicts();
+  }
+
+  #set(key: Key, bytes: Uint8Array | undefined): void {
+    const { store } = this.#engine;
+    this.#node.keepAll(() => (bytes === undefined ? store.delete(key) : store.put(key, bytes)));
+    this.#bytes += (bytes?.length ?? 0) - (this.#notes.get(key)?.length ?? 0);
+    if (bytes === undefined) this.#notes.delete(key);
+    else this.#notes.set(key, bytes);
+  }
+
+  async #awaitVerdicts(): Promise<void> {
+    if (this.#isWaiting) return;
+    this.#isWaiting = true;
+    try {
+      for (let awaited = 0; this.#notes.size > 0 && awaited < this.#lastNumber; ) {
+        awaited = this.#lastNumber;
+        await this.#synced();
+      }
+    } catch {
+      // The store has closed or failed. The notes stay for the next run.
+    } finally {
+      this.#isWaiting = false;
+    }
+  }
+
+  /** Call when a wait for the members begins, and call the result when they have judged all earlier writes. */
+  waitBegins(): () => void {
+    const lastNumber = this.#lastNumber;
+    return () => {
+      try {
+        if (this.#notes.size > 0 && lastNumber === this.#lastNumber) this.#settle();
+      } catch {
+        // The store is closing or overloaded. The notes stay for the next wait.
+      }
+    };
+  }
+
+  #settle(): void {
+    const refused = refusedDotsOf(stateIn(this.#engine.store));
+    const wasRefused = (runs: Runs): boolean => isRefused([...dotsOf(clockIn(runs))], refused);
+    const notes = [...this.#notes]
+      .sort(([a], [b]) => (a < b ? -1 : 1))
+      .map(([key, bytes]) => ({ key, bytes, note: JSON.parse(decodeUtf8(bytes)) as UndoNote }));
+    /** By counter: the keys of the last notes whose reset was accepted, and refused. */
+    const [accepted, undone] = [new Map<Path, Key>(), new Map<Path, Key>()];
+    for (const { key, note } of notes)
+      for (const path of note.resets) (wasRefused(note.runs) ? undone : accepted).set(path, key);
+    // A tab sends its notes again if the leader changes before it answers.
+    const seen = new Set<string>();
+    for (const { key, bytes, note } of notes) {
+      const { runs, reverted, additions } = note;
+      const refusedCount = [...reverted.map(wasRefused), false].indexOf(false);
+      const isSurplus = refusedCount % 2 === 1 && !wasRefused(runs) && !seen.has(runs.join());
+      seen.add(runs.join());
+      const edits = (isSurplus ? additions : [])
+        .filter(
+          ([path]) => (accepted.get(path) ?? '') <= key && this.#holds(path, runs, (undone.get(path) ?? '') > key),
+        )
+        .map(([path, amount]) => addToCounter(path, -amount));
+      this.#replace(key, bytes, edits);
+    }
+  }
+
+  /** Whether nobody has reset the counter since the write. A refused reset has replaced its chain with a copy. */
+  #holds(path: Path, runs: Runs, isCopied: boolean): boolean {
+    return ofKind(this.#engine.read(path).entries, 'live').some(
+      (entry) =>
+        isCopied ||
+        runs.some(([actor, from, to]) => actor === entry.actor && from <= entry.n && chainBegin(entry) <= to),
+    );
+  }
+
+  /** The note is deleted first, because a write may be committed immediately. */
+  #replace(key: Key, bytes: Uint8Array, edits: readonly Edit[]): void {
+    this.#set(key, undefined);
+    try {
+      if (edits.length > 0) void this.#node.write(edits);
+    } catch (error) {
+      if (hasCode(error, ['NotPermitted', 'OutsideInterests'])) return;
+      this.#set(key, bytes);
+      throw error;
+    }
+  }
+}
+
+/** Members of earlier releases report only some dots of a batch. A large delete is several batches. */
+export function isRefused(dots: readonly Dot[], refused: Clock): boolean {
+  const isIn = ({ actor, n }: Dot): boolean => refused.has(actor, n);
+  return dots.length > SLICE_RECORDS ? dots.every(isIn) : dots.some(isIn);
+}
+
+function clockIn(runs: Runs): Clock {
+  const clock = new Clock();
+  for (const run of runs) clock.add(...run);
+  return clock;
+}
