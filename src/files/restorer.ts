@@ -193,7 +193,8 @@ export class Restorer implements FileKeeper {
     (this.#calls.get(key) as Call).isQueued = true;
     // Only a member can tell whether the file is back.
     await page.uploader.emptied(key, wait.signal, () => {});
-    if ((this.#parts.listed(key)?.storedMs ?? 0) < description.storedMs) throw gone(key);
+    const listed = this.#parts.listed(key);
+    if (listed?.file !== description.file && (listed?.storedMs ?? 0) < description.storedMs) throw gone(key);
   }
 
   async #remove(key: string, files: readonly string[], wait: Wait): Promise<void> {

@@ -14,7 +14,7 @@ import { descriptionIn, type FileDescription } from '../protocol/files.ts';
 import { hostOf, type Source } from './source.ts';
 import { isUnrecorded } from './unrecorded.ts';
 
-/** Without a keeper, a description is written back for this long. Members free contents after 60 s. */
+/** Without a keeper, a connected store writes a description back for this long. Members free contents after 60 s. */
 const UNKEPT_MS = 30_000;
 
 /** Undefined stands for no file. */
@@ -158,7 +158,7 @@ export class UndoFiles {
       if (before === undefined) {
         if (!edited.has(path)) edits.push(removalOf(path));
         restored.push(file);
-      } else if (keeper ? after === undefined && keeper.takeBackDelete(key, before) : nowMs - atMs < UNKEPT_MS)
+      } else if (keeper ? after === undefined && keeper.takeBackDelete(key, before) : this.#isUnfreed(atMs, nowMs))
         edits.push(setRegister(path, before, 0));
       else if (keeper === undefined) continue;
       else restored.push(file);
@@ -169,5 +169,11 @@ export class UndoFiles {
         ? Promise.all(restored.map(({ key, before }) => keeper.restore(key, before)))
         : undefined;
     return { edits, changes, start };
+  }
+
+  /** Without a keeper: whether a description that is written now reaches the members before they free its contents. */
+  #isUnfreed(deletedMs: number, nowMs: number): boolean {
+    const offlineSinceMs = this.#source.store.status().leaf?.offlineSinceMs ?? null;
+    return offlineSinceMs === null ? nowMs - deletedMs < UNKEPT_MS : offlineSinceMs <= deletedMs;
   }
 }

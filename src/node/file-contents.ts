@@ -37,6 +37,7 @@ import {
   hashOf,
   headerIn,
   keptPath,
+  ownerOf,
 } from './file-records.ts';
 import type { Node } from './node.ts';
 
@@ -87,11 +88,19 @@ export class FileContents {
         await this.#commit(request, descriptionIn(request.description) as FileDescription, asker);
         return {};
       case 'keep':
-        return { isGone: !(await this.#keep(request)) };
-      case 'restore':
-        return {
-          isGone: !(await this.#restore(request, descriptionIn(request.description) as FileDescription, asker)),
-        };
+        // The leaf may delete a description whose contents are gone, so a member that lags behind must not say so.
+        return { isGone: !(await this.#keep(request, asker)) && hasHeardAll(this.#node) };
+      case 'restore': {
+        const description = descriptionIn(request.description) as FileDescription;
+        try {
+          return { isGone: !(await this.#restore(request, description, asker)) };
+        } catch (error) {
+          // If the delete or replacement was refused too, the file is already there.
+          const current = { ...this.#descriptionAt(request.key), storedMs: description.storedMs };
+          if (hasCode(error, ['WriteRefused']) && isDeepStrictEqual(current, description)) return { isGone: false };
+          throw error;
+        }
+      }
       case 'cancel':
         await this.#cancel(request, request.deletes, asker);
         return {};
@@ -137,9 +146,7 @@ export class FileContents {
     try {
       if (asker) this.#allowance.admit(copy, key, header.size ?? count * CHUNK_BYTES, asker);
     } catch (error) {
-      const kept = asker && hasCode(error, ['WriteRefused']) ? this.#oldestKept(asker, id) : undefined;
-      if (kept === undefined) throw error;
-      await this.remove(kept);
+      await this.#makeRoom(error, asker, id);
       return this.#begin(id, hashes, description, asker);
     }
     if (known !== undefined) return this.#storedCount(copy, count);
@@ -152,13 +159,22 @@ export class FileContents {
     return 0;
   }
 
-  /** Contents that only an undo needs give way to the user's new files. */
-  #oldestKept(asker: Grant, except: ContentsId): Path | undefined {
-    return this.#allowance.committedOf(asker).find((copy) => {
+  /** Gives up the user's oldest contents that only an undo needs. Throws the allowance's `error` if there are none. */
+  async #makeRoom(error: unknown, asker: Asker, except: ContentsId): Promise<void> {
+    const spared = copiesOf(except);
+    const copies = asker && hasCode(error, ['WriteRefused']) ? this.#allowance.committedOf(asker) : [];
+    const oldest = copies.find((copy) => {
       const header = this.#headerOf(copy);
-      if (header === undefined || !this.isKept(copy) || copy.startsWith(copiesOf(except))) return false;
+      // Its owner, another member, has freed it.
+      if (header === undefined) return true;
+      if (!this.isKept(copy) || copy.startsWith(spared)) return false;
       return !this.#engine.read(descriptionPath(header.key)).entries.some((entry) => fileIn(entry) === header.file);
     });
+    if (oldest === undefined) throw error;
+    this.#allowance.freed(oldest);
+    await (ownerOf(oldest) === this.#node.id
+      ? this.remove(oldest)
+      : this.#node.write([removeRecord(keptPath(oldest))]));
   }
 
   /** Throws `WriteRefused`. */
@@ -234,10 +250,7 @@ export class FileContents {
     const header = this.#uploadAt(copy);
     // A retry must not bring back a file that was deleted after the first commit.
     if (header.state === 'committed') return this.#node.flush();
-    const last = header.count === 0 ? NO_BYTES : this.#bytesAt(chunkPath(copy, header.count - 1));
-    if (last === undefined) throw unavailable('The upload is incomplete.');
-    if (description.size !== Math.max(0, header.count - 1) * CHUNK_BYTES + last.length)
-      throw invalid('The size does not match the contents.');
+    this.#checkSize(copy, header, description);
     if (this.#isOutdated(id.key, description)) return this.remove(copy);
     const describe = setRegister(descriptionPath(id.key), description, 0);
     try {
@@ -251,17 +264,36 @@ export class FileContents {
     this.#allowance.committed(copy);
   }
 
+  #checkSize(copy: Path, { count }: Header, { size }: FileDescription): void {
+    const last = count === 0 ? NO_BYTES : this.#bytesAt(chunkPath(copy, count - 1));
+    if (last === undefined) throw unavailable('The upload is incomplete.');
+    if (size !== Math.max(0, count - 1) * CHUNK_BYTES + last.length)
+      throw invalid('The size does not match the contents.');
+  }
+
   #describe(copy: Path, header: Header, description: FileDescription): Promise<void> {
     const committed: Header = { ...header, size: description.size, storedMs: description.storedMs, state: 'committed' };
     return this.#store([setRegister(descriptionPath(header.key), description, 0), setRegister(copy, committed, 0)]);
   }
 
-  /** Returns false if this member knows of no committed copy. */
-  async #keep(id: ContentsId): Promise<boolean> {
+  /**
+   * Returns false if this member knows of no committed copy. The contents count towards the user's allowance, even if
+   * they were uploaded by another user, to another member or before a restart.
+   */
+  async #keep(id: ContentsId, asker: Asker): Promise<boolean> {
     const copies = this.#committedCopies(id);
-    if (copies.length > 0)
-      await this.#node.write(copies.map((copy) => setRegister(keptPath(copy), Date.now() + KEEP_MS, 0)));
-    return copies.length > 0;
+    const counted = copies.find((copy) => ownerOf(copy) === this.#node.id) ?? copies[0];
+    if (counted === undefined) return false;
+    const { size, count } = this.#uploadAt(counted);
+    try {
+      if (asker) this.#allowance.admit(counted, id.key, size ?? count * CHUNK_BYTES, asker);
+    } catch (error) {
+      await this.#makeRoom(error, asker, id);
+      return this.#keep(id, asker);
+    }
+    this.#allowance.committed(counted);
+    await this.#node.write(copies.map((copy) => setRegister(keptPath(copy), Date.now() + KEEP_MS, 0)));
+    return true;
   }
 
   /** Whether an undo history may still need the copy. */
@@ -291,15 +323,11 @@ export class FileContents {
       return true;
     }
     const header = this.#uploadAt(own);
-    if (description.size !== (header.size ?? description.size) || chunkCountOf(description.size) !== header.count)
-      throw invalid('The size does not match the contents.');
+    this.#checkSize(own, header, description);
     // A retry must not bring back a file that was deleted after the first restore.
     if (header.storedMs === description.storedMs || this.#isOutdated(id.key, description)) await this.#node.flush();
     else {
-      // If the replacement was never stored, nothing changes that a rule could refuse.
-      const current = this.#descriptionAt(id.key);
-      if (!isDeepStrictEqual({ ...current, storedMs: description.storedMs }, description))
-        this.#judge(setRegister(descriptionPath(id.key), description, 0), asker);
+      this.#judge(setRegister(descriptionPath(id.key), description, 0), asker);
       await this.#describe(own, header, description);
     }
     return true;
@@ -370,6 +398,13 @@ export class FileContents {
   #bytesAt(path: Path): Uint8Array | undefined {
     return registerValue(this.#engine.read(path).entries, 0) as Uint8Array | undefined;
   }
+}
+
+/** Whether this member has all that the others are known to have written. */
+export function hasHeardAll(node: Node): boolean {
+  const { members, isReturning } = node.status();
+  const others = members.filter(({ isCurrent, isSelf }) => isCurrent && !isSelf);
+  return !isReturning && others.every(({ peer }) => peer?.state !== 'down' && peer?.eventsToReceive === 0);
 }
 
 /** Deletes some of a register's concurrent values and leaves the others untouched. */

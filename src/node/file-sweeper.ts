@@ -19,7 +19,7 @@ import { byPrecedence, decodeValue } from '../../crdts/types/register.ts';
 import { descriptionIn } from '../protocol/files.ts';
 import type { Pace } from '../protocol/terms.ts';
 import { idle, type Timer } from '../system/timers.ts';
-import { type FileContents, removeEntries } from './file-contents.ts';
+import { type FileContents, hasHeardAll, removeEntries } from './file-contents.ts';
 import { chunkPath, copiesOf, descriptionPath, HEADERS, type Header, headerIn, ownerOf } from './file-records.ts';
 import type { Logger } from './logger.ts';
 import type { Node } from './node.ts';
@@ -76,19 +76,19 @@ export class FileSweeper {
 
   async #sweep(): Promise<void> {
     let checkedCount = 0;
-    let hasHeardAll: boolean | undefined;
+    let isInformed: boolean | undefined;
     const from = this.#next;
     this.#next = HEADERS;
     for (const [copy, { entries }] of this.#engine.rows(from, endOfPrefix(HEADERS))) {
       this.#next = `${copy}\0`;
       const header = headerIn(entries);
-      if (header !== undefined && this.#isMine(copy, header, entries, () => (hasHeardAll ??= this.#hasHeardAll()))) {
+      if (header !== undefined && this.#isMine(copy, header, entries, () => (isInformed ??= hasHeardAll(this.#node)))) {
         const isDue =
           header.state === 'uploading' ? this.#isAbandoned(copy, header, entries) : this.#isDue(copy, header, entries);
         if (isDue) {
           this.#unused.delete(copy);
           await this.#contents.remove(copy);
-          hasHeardAll = undefined;
+          isInformed = undefined;
         }
       } else this.#unused.delete(copy);
       if (++checkedCount === COPIES_A_SWEEP) return;
@@ -97,17 +97,11 @@ export class FileSweeper {
   }
 
   /** Whether this member knows enough to decide about the copy. */
-  #isMine(copy: Path, { state }: Header, entries: readonly Entry[], hasHeardAll: () => boolean): boolean {
+  #isMine(copy: Path, { state }: Header, entries: readonly Entry[], isInformed: () => boolean): boolean {
     const owner = ownerOf(copy);
-    if (owner !== this.#node.id) return !this.#node.memberIds().has(owner) && hasHeardAll();
+    if (owner !== this.#node.id) return !this.#node.memberIds().has(owner) && isInformed();
     // A store that was restored from a backup may have missed the commit of an upload from an earlier run.
-    return state !== 'uploading' || entries.every(({ actor }) => actor === this.#engine.actor) || hasHeardAll();
-  }
-
-  #hasHeardAll(): boolean {
-    const { members, isReturning } = this.#node.status();
-    const others = members.filter(({ isCurrent, isSelf }) => isCurrent && !isSelf);
-    return !isReturning && others.every(({ peer }) => peer?.state !== 'down' && peer?.eventsToReceive === 0);
+    return state !== 'uploading' || entries.every(({ actor }) => actor === this.#engine.actor) || isInformed();
   }
 
   #isAbandoned(copy: Path, { count }: Header, entries: readonly Entry[]): boolean {

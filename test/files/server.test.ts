@@ -46,7 +46,12 @@ test('each request is checked against the mode, prefixes and revocation of the t
     { ...id, type: 'read', index: 0 },
     { ...id, type: 'current' },
   ];
-  const changes = [...writes.map(([request]) => request), { ...id, type: 'cancel', deletes: [id.file] }];
+  const changes = [
+    ...writes.map(([request]) => request),
+    { ...id, type: 'cancel', deletes: [id.file] },
+    { ...id, type: 'keep' },
+    { ...commit, type: 'restore' },
+  ];
   const reader = await connect(member, { mode: 'read', prefixes: ['ann/'] });
   const other = await connect(member, { mode: 'write', prefixes: ['bob/'] });
   for (const request of reads) expect([await reader(request), await other(request)]).toEqual(['ok', 'NotPermitted']);

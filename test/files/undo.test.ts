@@ -2,13 +2,25 @@
 import 'fake-indexeddb/auto';
 import { afterEach, describe, expect, test, vi } from 'vitest';
 import { WebSocket } from 'ws';
+import { SYSTEM } from '../../crdts/path.ts';
 import { open as openPage } from '../../src/browser/open.ts';
 import { filesOf } from '../../src/files/index.ts';
 import { generateKey, issueToken, type OpenOptions, type Store } from '../../src/index.ts';
 import { undoHistory } from '../../src/live/index.ts';
+import { hostOf } from '../../src/live/source.ts';
+import { FileContents } from '../../src/node/file-contents.ts';
 import { CHUNK_BYTES, KEEP_MS } from '../../src/protocol/files.ts';
+import type { AskMember } from '../../src/store/file-access.ts';
 import { eventually } from '../support/eventually.ts';
-import { contentsOf, digestOf, digestOfBlob, fileRecordsIn, openMember, openProxied } from '../support/files.ts';
+import {
+  contentsOf,
+  digestOf,
+  digestOfBlob,
+  fileRecordsIn,
+  openLeaf,
+  openMember,
+  openProxied,
+} from '../support/files.ts';
 import { fakeLocalStorage } from '../support/local-storage.ts';
 import { afterEachTidy, later, openStore, QUICK, until } from '../support/stores.ts';
 
@@ -213,6 +225,55 @@ test("contents that are kept for an undo give way to the user's new files", asyn
     await until(() => fileRecordsIn(member).filter((path) => path.endsWith('k')).length >= Math.min(i, 3));
     expect((await filesOf(member).info('a/f'))?.file).toBe(file);
   }
+});
+
+test("kept contents count towards the user's allowance, whoever uploaded them", async () => {
+  const { member, files, settle } = await setUp('a leaf in Node', {}, 70_000);
+  const asked = vi.spyOn(FileContents.prototype, 'ask');
+  for (let i = 1; i <= 6; i++) {
+    const { file } = await filesOf(member).put('a/f', contentsOf(60_000, i));
+    await eventually(async () => expect((await files.info('a/f'))?.file).toBe(file));
+    await files.delete('a/f');
+    await until(() => asked.mock.calls.some(([request]) => request.type === 'keep' && request.file === file));
+    await Promise.all([settle(), ...asked.mock.results.map(({ value }) => value)]);
+  }
+  expect(fileRecordsIn(member).filter((path) => path.startsWith(`${SYSTEM}F`) && path.endsWith('k'))).toHaveLength(3);
+});
+
+test('an undo writes no description that a rule forbids, even if the file is still there', async () => {
+  const { member, store, files, history } = await setUp('a leaf in Node', { validate: () => 'Files stay.' });
+  const before = member.register('a/f').get();
+  await Promise.all([files.delete('a/f'), history.undo()]);
+  await store.synced();
+  expect([member.register('a/f').get(), await read(store)]).toEqual([before, 'one']);
+});
+
+test('a member that is cut off from the others does not report contents as gone', async () => {
+  const first = await openMember({ pace });
+  const second = await openMember({ pace, join: [first.address as string] });
+  await second.synced();
+  const ask = hostOf(second).slot?.files?.ask as AskMember;
+  const request = { type: 'keep', key: 'a/f', file: 'a'.repeat(32), hash: 'b'.repeat(64) } as const;
+  await eventually(async () => expect(await ask(request)).toEqual({ isGone: true }));
+  await first.close();
+  await eventually(async () => expect(await ask(request)).toEqual({ isGone: false }));
+});
+
+test('without `filesOf`, an undo waits offline only together with its delete', async () => {
+  const { member, proxy } = await openProxied({ pace });
+  for (const name of ['sent', 'unsent']) await filesOf(member).put(name, ONE);
+  const store = await openLeaf(proxy.url);
+  const history = undoHistory(store);
+  await store.delete('sent');
+  await store.synced();
+  await swept(member);
+  proxy.cut();
+  await until(() => !isOnline(store));
+  await store.delete('unsent');
+  while (await history.undo());
+  proxy.mend();
+  await store.synced();
+  expect([member.has('sent'), await read(member, 'unsent')]).toEqual([false, 'one']);
 });
 
 describe('in a page', { timeout: 60_000 }, () => {
