@@ -123,7 +123,7 @@ export class UndoLog {
     const wasRefused = (runs: Runs): boolean => isRefused([...dotsOf(clockIn(runs))], refused);
     const notes = [...this.#notes]
       .sort(([a], [b]) => (a < b ? -1 : 1))
-      .map(([key, bytes]) => ({ key, bytes, note: JSON.parse(decodeUtf8(bytes)) as UndoNote }));
+      .map(([key, bytes]) => ({ key, bytes, note: noteIn(bytes) }));
     /** By counter: the keys of the last notes whose reset was accepted, and refused. */
     const [accepted, undone] = [new Map<Path, Key>(), new Map<Path, Key>()];
     for (const { key, note } of notes)
@@ -170,6 +170,15 @@ export class UndoLog {
 export function isRefused(dots: readonly Dot[], refused: Clock): boolean {
   const isIn = ({ actor, n }: Dot): boolean => refused.has(actor, n);
   return dots.length > SLICE_RECORDS ? dots.every(isIn) : dots.some(isIn);
+}
+
+/** A corrupt note corrects nothing. */
+function noteIn(bytes: Uint8Array): UndoNote {
+  try {
+    return JSON.parse(decodeUtf8(bytes)) as UndoNote;
+  } catch {
+    return { runs: [], reverted: [], additions: [], resets: [] };
+  }
 }
 
 function clockIn(runs: Runs): Clock {

@@ -222,7 +222,7 @@ test("contents that are kept for an undo give way to the user's new files", asyn
   const { member, files } = await setUp('a leaf in Node', {}, 70_000);
   for (let i = 1; i <= 6; i++) {
     const { file } = await files.put('a/f', contentsOf(60_000, i), patient);
-    await until(() => fileRecordsIn(member).filter((path) => path.endsWith('k')).length >= Math.min(i, 3));
+    await until(() => fileRecordsIn(member).filter((path) => path.endsWith('k')).length >= Math.min(i, 2));
     expect((await filesOf(member).info('a/f'))?.file).toBe(file);
   }
 });

@@ -121,11 +121,17 @@ test.skipIf(command === undefined)('undo brings a file back in any tab, and pass
         const seen: unknown[] = [];
         while (await history.undo()) seen.push((await own.get(given))?.size);
         await own.uploaded();
-        return seen;
+        const count = opened.counter(`${given} count`);
+        await count.add(7);
+        void opened.batch(() => [count.add(5), opened.register('note').set('bad')]);
+        await history.undo();
+        await opened.flush();
+        for (const _ of [1, 2]) await opened.synced();
+        return [...seen, count.get()];
       },
       [options, key] as [OpenOptions, string],
     );
-    expect(sizes).toEqual([5, bytes.length]);
+    expect(sizes).toEqual([5, bytes.length, 7]);
     expect([await digestIn(tab, key), await digestOfBlob(await filesOf(member).get(key))]).toEqual([
       digestOf(bytes),
       digestOf(bytes),
