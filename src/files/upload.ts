@@ -100,7 +100,13 @@ export function restoreOnMember(
   return members.find(key, wait, async (ask) => {
     // Earlier writes may make room in the quota, or create what a rule looks for.
     if (store.status().leaf) await store.synced({ timeoutMs: EARLIER_WRITES_MS, signal: wait.signal }).catch(() => {});
-    return ask({ ...idOf(key, description), type: 'restore', description });
+    try {
+      return await ask({ ...idOf(key, description), type: 'restore', description });
+    } catch (error) {
+      // A member of an earlier release lacks the request. Another member may have it, or the page the contents.
+      if (hasCode(error, ['InvalidRequest'])) return { isGone: true };
+      throw error;
+    }
   });
 }
 
