@@ -54,7 +54,7 @@ const NEWEST = RELEASES.at(-1) as Release;
 
 /** What has come since the newest release, and so is in no folder yet: empty when a release is made. */
 const NEWER: { readonly messages: readonly Message['type'][]; readonly keySpaces: readonly string[] } = {
-  messages: ['trace', 'presence', 'seat', 'seat-left', 'arrived', 'linked', 'refusal'],
+  messages: ['trace', 'presence', 'seat', 'seat-left', 'arrived', 'linked', 'refusal', 'upload'],
   keySpaces: ['j', 'J', 'p', 'h', 'w', 'i', 'a', 'n', 'v', 'S', 'D', 'P'],
 };
 

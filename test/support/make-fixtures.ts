@@ -39,6 +39,7 @@ import { createToken } from '../../src/auth/issuer.ts';
 import { sha256 } from '../../src/system/hash.ts';
 import { encodeMessage } from '../../src/protocol/codec.ts';
 import type { Message } from '../../src/protocol/messages.ts';
+import { BatchWriter } from '../../src/sync/upload/format.ts';
 import { Operations } from '../../src/quorum/operations.ts';
 import { encodeSession } from '../../src/quorum/session.ts';
 import type { ReplicaOptions } from '../../src/replica/contract.ts';
@@ -179,6 +180,8 @@ function someMessages(): { name: string; number: number; message: Message }[] {
   const end = fromByteString(endOfPrefix(keyPrefix('user:1')));
   const none = NO_BYTES;
   const shard = 0;
+  const upload = new BatchWriter(Infinity);
+  upload.add({ actor: ADA, from: 1, to: 4, isSplit: false, records: someRecords() });
   const hello = {
     type: 'hello',
     versionMin: 1,
@@ -231,6 +234,7 @@ function someMessages(): { name: string; number: number; message: Message }[] {
     ['ask-stable', { type: 'ask-stable', shard, dots }],
     ['stable', { type: 'stable', shard, dots }],
     ['refusal', { type: 'refusal', shard, dots }],
+    ['upload', { type: 'upload', shard, told, acked: 3, unsent: dots, ...upload.finish() }],
     [
       'buckets',
       { type: 'buckets', shard, sums: Buffer.concat(Array.from({ length: 128 }, () => bytes(32))), isAnswer: true },
