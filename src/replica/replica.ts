@@ -255,7 +255,8 @@ export class Replica implements ReplicaCore {
   }
 
   markSync(): SyncMark {
-    return new SyncMark(this.#parts.core, this.#parts.replicationBacklog);
+    const { batches, core, replicationBacklog } = this.#parts;
+    return new SyncMark(core, replicationBacklog, () => batches.durable);
   }
 
   // ---------------------------------------------------------------- LeafControls

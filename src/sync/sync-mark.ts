@@ -19,9 +19,14 @@ export class SyncMark {
   readonly #theirs = new Map<Link, Clock>();
   /** The refusals that each member had announced when it had all of `#mine`. */
   readonly #refusals = new Map<Link, Clock | undefined>();
+  /** The local batch that stores each member's refusals. */
+  readonly #refusalBatches = new Map<Link, number>();
+  readonly #durable: () => number;
 
-  constructor(core: Core, replicationBacklog: ReplicationBacklog) {
+  /** `durable` returns the number of the last batch that is on disk. */
+  constructor(core: Core, replicationBacklog: ReplicationBacklog, durable: () => number) {
     this.#core = core;
+    this.#durable = durable;
     this.#replicationBacklog = replicationBacklog;
     this.#mine = core.engine.clock.clone();
   }
@@ -43,6 +48,11 @@ export class SyncMark {
     if (!isHere || !this.#replicationBacklog.arePaid(link, this.#mine)) return false;
     if (!this.#refusals.has(link)) this.#refusals.set(link, link.refusalDots?.clone());
     const refusals = this.#refusals.get(link);
-    return refusals === undefined || clock.contains(refusals);
+    if (refusals === undefined) return true;
+    if (!clock.contains(refusals)) return false;
+    // A refused write counts as unsaved until its notice is durable.
+    const batch = this.#refusalBatches.get(link) ?? this.#core.batch();
+    this.#refusalBatches.set(link, batch);
+    return this.#durable() >= batch;
   }
 }

@@ -4,7 +4,7 @@ import { refusedActions } from '../../src/accounts/index.ts';
 import { collection, counter, defineCollection, field, rowRules } from '../../src/collections/index.ts';
 import { generateKey, issueToken, type Store } from '../../src/index.ts';
 import { openCluster } from '../support/spaces.ts';
-import { afterEachTidy, openStore } from '../support/stores.ts';
+import { afterEachTidy, openStore, temporaryDir } from '../support/stores.ts';
 
 afterEachTidy();
 
@@ -27,7 +27,7 @@ test.each([
   const members = await openCluster(count, { key, validate });
   const token = issueToken(key, { user: 'ann', write: [''], spaces: [{ prefix: 'team:', mode: 'write' }] });
   const openLeaf = (to: readonly Store[]): Promise<Store> =>
-    openStore({ storage: 'memory', role: 'leaf', token, space, join: to.map(({ address }) => address as string) });
+    openStore({ dir: temporaryDir(), role: 'leaf', token, space, join: to.map(({ address }) => address as string) });
   const leaf = await openLeaf(members);
   await collection(leaf, tasks).insert({ id: 'old', title: 'Monday', notes: 'kept' });
   await leaf.synced();
@@ -45,6 +45,7 @@ test.each([
   void mine.delete('gone');
   void mine.insert({ id: 'bad', title: LONG });
   await leaf.synced();
+  expect(leaf.status().leaf?.onlyHere).toBe(0);
 
   const other = await openLeaf(members.slice(-1));
   const rows = [
