@@ -371,6 +371,28 @@ const UPLOAD_SCRIPTS: Readonly<Record<string, (stage: Stage) => void>> = {
     stage.end('Diverged', KEY, 'second,theirs');
   },
 
+  "a delete after a refused overwrite removes the copy that another leaf's refusal has left"(stage) {
+    const { a, writer, other, cluster } = stage;
+    stage.write(a, [set(KEY, 'old')]);
+    stage.wait();
+    stage.disconnect(writer);
+    stage.write(other, [set(KEY, BAD)]);
+    stage.wait();
+    stage.write(writer, [set(KEY, BAD)]);
+    stage.write(writer, [removeRecord(KEY)]);
+    // The connection delivers the copy, and breaks before the leaf's writes have arrived.
+    stage.onStep = (node) => {
+      if (node === a && stage.isReady(a, writer)) cluster.ways.hold(writer.index, a.index, true, cluster.nowMs);
+    };
+    stage.connect(writer, a);
+    stage.wait();
+    stage.onStep = () => {};
+    stage.expect('Stalled', writer, KEY, 'old');
+    stage.disconnect(writer);
+    cluster.ways.hold(writer.index, a.index, false, cluster.nowMs);
+    stage.end('OtherUndone', KEY, '');
+  },
+
   'a batch that a lost right has split is refused whole, and the next one arrives'(stage) {
     const [lost, kept, later] = [register('a/1'), register('b/1'), register('b/2')];
     stage.write(stage.a, [set(kept, 'old')]);

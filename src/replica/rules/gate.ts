@@ -61,6 +61,7 @@ export interface Judge {
   mayBeEarly(changes: readonly Change[]): boolean;
   revert(changes: readonly Change[], refusal: Refusal, link: Link): void;
   follow(meeting: Meeting): void;
+  followed(change: Change, meeting: Meeting): Change;
   noted(notes: readonly Path[]): void;
   originalOf(entry: Entry): Dot | undefined;
 }
@@ -329,8 +330,8 @@ export class LinkGate implements Gate {
       // A record that changes nothing must not leave causal context, which would remove values that arrive later.
       return after !== seen;
     });
-    const changed = [...changes.values()];
-    const refusal = this.#refusalOf(changed, batch, way);
+    const changed = this.#followed([...changes.values()], batch);
+    const refusal = this.#refusalOf(changed, way);
     const isEarly =
       refusal !== null && (way === 'held' || way === 'dead') && changed.some(endsChain) && !this.#hasTurn();
     const mayWait =
@@ -363,28 +364,23 @@ export class LinkGate implements Gate {
     return true;
   }
 
-  #refusalOf(
-    changes: readonly Change[],
-    batch: readonly Pick<Arrival, 'record' | 'covered'>[],
-    way: Way,
-  ): Refusal | null {
+  #refusalOf(changes: readonly Change[], way: Way): Refusal | null {
     const path = changes[0]?.path;
     if (path === undefined) return null;
     if (way === 'split') return { path, key: nameAt(path, 0), reason: SPLIT };
-    if (!this.#judge.hasNotes) return this.#judge.judge(changes, this.#token, this.#link.info?.node);
-    const covered = new Map(batch.map(({ record, covered }) => [record.path, covered]));
-    const outcomes = changes.map((change) => this.#withoutCopies(change, covered.get(change.path) ?? NOTHING));
-    return this.#judge.judge(outcomes, this.#token, this.#link.info?.node);
+    return this.#judge.judge(changes, this.#token, this.#link.info?.node);
   }
 
-  /** ⚑ refusal-follows: an allowed write removes the copies of what it had replaced, so the rules must see them go. */
-  #withoutCopies(change: Change, covered: DotSet): Change {
-    if (isCounter(change.path) || change.added.length === 0) return change;
-    const stays = (entry: Entry): boolean => {
-      const original = this.#judge.originalOf(entry);
-      return original === undefined || !covered.has(original.actor, original.n) || change.added.includes(entry);
-    };
-    return { ...change, after: change.after.filter(stays) };
+  /** Adds to each change the copies that it would remove. If it is refused, they are copied again, in its name. */
+  #followed(changes: Change[], batch: readonly Pick<Arrival, 'record' | 'ahead' | 'covered'>[]): Change[] {
+    if (!this.#judge.hasNotes) return changes;
+    const meetings = new Map(
+      batch.map(({ record, ahead, covered }) => [record.path, this.#meetingOf(record, either(ahead, covered))]),
+    );
+    return changes.map((change) => {
+      const meeting = meetings.get(change.path);
+      return meeting ? this.#judge.followed(change, meeting) : change;
+    });
   }
 
   /** The leaf's members go by id. Once one has answered, the others lack its events and `#mustWait` for them. */

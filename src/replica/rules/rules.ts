@@ -279,6 +279,12 @@ export class Rules {
     else if (added.some(({ kind }) => kind === 'ghost')) this.#counters.settle(path);
   }
 
+  /** ⚑ refusal-follows: returns the change without the copies that `follow` will remove. The rules must see them go. */
+  followed(change: Change, meeting: Meeting): Change {
+    if (isCounter(change.path)) return change;
+    return { ...change, after: except(change.after, this.#values.outdatedAmong(change.after, meeting)) };
+  }
+
   /** Call after notes have arrived. The records that they describe may have arrived earlier. */
   noted(notes: readonly Path[]): void {
     for (const path of new Set(notes.map((note) => this.#notes.subjectOf(note))))

@@ -80,17 +80,21 @@ export class ValueCorrections {
   follow(meeting: Meeting): void {
     const { path } = meeting;
     const { entries } = this.#engine.read(path);
+    if (this.#copiesIn(entries).length === 0) return;
+    const outdated = this.outdatedAmong(entries, meeting);
+    if (outdated.length > 0) this.#remove(path, outdated);
+    this.settle(path);
+  }
+
+  /** Returns the copies that `follow` removes, if the join has left `entries`. */
+  outdatedAmong(entries: readonly Entry[], meeting: Meeting): Entry[] {
     const copies = this.#copiesIn(entries);
-    if (copies.length === 0) return;
+    if (copies.length === 0) return [];
     const added = namesOf(meeting.added);
     const [here, there] = [this.#replacedHere(meeting, entries), this.#replacedThere(meeting)];
-    const outdated = copies.filter(([entry, copy]) => (added.has(nameOf(entry)) ? here : there)(entry, copy));
-    if (outdated.length > 0)
-      this.#remove(
-        path,
-        outdated.map(([entry]) => entry),
-      );
-    this.settle(path);
+    return copies
+      .filter(([entry, copy]) => (added.has(nameOf(entry)) ? here : there)(entry, copy))
+      .map(([entry]) => entry);
   }
 
   /** Returns the test for a copy that is new here: this member had already lost the original to another event. */
