@@ -336,8 +336,10 @@ type Plan = Map<Path, Outcome>;
 
 type Traces = ReadonlyMap<Path, Trace>;
 
-function reverted({ path, trace, before, amount }: Change, entries: readonly Entry[], nowMs: number): Outcome {
+function reverted({ path, trace, before, after, amount }: Change, entries: readonly Entry[], nowMs: number): Outcome {
   if (isCounter(path)) {
+    // The undo of this step was refused, and that of an earlier step has removed the counter.
+    if (after !== undefined && !isPresent(path, entries, nowMs)) return { value: undefined, edits: [] };
     // Nobody else has added to a counter that the step created, so the key can go.
     if (before === undefined && liveEntries(entries, nowMs).length === 1 && counterValue(entries) === amount)
       return { value: undefined, edits: [removalOf(path)] };

@@ -308,6 +308,16 @@ describe.each(Object.keys(DEVICES) as Device[])('on %s', { timeout: 120_000 }, (
     }
   });
 
+  test('a refused undo that is repeated does not subtract from a counter that a later undo has removed', async () => {
+    const { store, history, settle } = await setUp(device);
+    const { shown, write } = dataOf(store, 'data');
+    const empty = shown();
+    void [write('addCount', 1, 1, true), write('addCount', 1, 2, false), history.undo(), history.undo()];
+    await settle();
+    while (history.undo());
+    expect(shown()).toEqual(empty);
+  });
+
   test('an undo of a reset does not restore an addition that was refused', async () => {
     const { store, history, offline } = await setUp(device);
     const count = store.counter('n');
