@@ -144,7 +144,8 @@ class RowJudge {
   #judge(row: ProposedRow): unknown {
     const { name } = this.#definition;
     const { before, existsAfter, idChange } = row;
-    if (!existsAfter && !row.changes.every(isRemoval)) return `${name} has no such row. It may have been deleted.`;
+    if (!existsAfter && !row.changes.every(isRemoval))
+      return `${name} has no such row. It may have been deleted, or its insert may have been refused.`;
     // When the value expired, the row would change without any rule being asked.
     if (row.hasTtl) return `The rows of ${name} cannot have a time to live.`;
     if (before !== null && idChange !== undefined && isRemoval(idChange)) {

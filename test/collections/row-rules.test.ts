@@ -31,7 +31,7 @@ const BY_AUTHOR: RowRules<typeof FIELDS> = {
   update: ({ user, before, after }) => (before.author === user && after.author === user) || 'Not yours.',
   delete: ({ user, claims, before }) => before.author === user || claims['role'] === 'admin' || 'Not yours to delete.',
 };
-const NO_ROW = 'todos has no such row. It may have been deleted.';
+const NO_ROW = 'todos has no such row. It may have been deleted, or its insert may have been refused.';
 
 const key = generateKey();
 const tokenOf = (user: string): string =>
@@ -243,6 +243,21 @@ test('readRows lists only valid rows of its collection, and undefined matches on
   await member.register('people/a').set('a file');
   await clientOf(member, 'ann').register('x').set(1);
   expect(seen).toEqual([[['a', 'b'], ['b'], ['a']], [true, false, false, false], 'InvalidOption']);
+});
+
+test('an edit after a refused insert names that as a possible cause', async () => {
+  const member = await withRow();
+  const write = async (leaf: Store): Promise<void> => {
+    await collection(leaf, todos).insert({ id: 'b', title: 'Tea', author: 'bob' });
+    await collection(leaf, todos).update('b', { title: 'Rice' });
+  };
+  const ann = await offline(member, 'ann', write, () => {});
+  await until(() =>
+    refusedWrites(ann)
+      .get()
+      .some(({ reason }) => reason === NO_ROW),
+  );
+  expect(await reasonsOf(ann)).toContain('Not your name.');
 });
 
 test('an edit that meets a delete is handed back, and a second delete is allowed', async () => {
