@@ -25,7 +25,10 @@ export interface LeafStatus {
   readonly onlyHere: number;
   /** The number of members known to have all local data. */
   readonly savedOn: number;
-  /** The wall-clock time since which no member has been connected. Null if one is connected or none has ever been. */
+  /**
+   * The wall-clock time since which no member has been connected, or the time of `open` if the last contact of an earlier
+   * run was not recorded. Null if one is connected or none has ever been.
+   */
   readonly offlineSinceMs: number | null;
 }
 
@@ -37,6 +40,8 @@ export class Standing {
   readonly #memory: LeafMemory | undefined;
   /** True if there was no other node to wait for when the store started. */
   readonly isAlone: boolean;
+  /** When the store was opened, if it already belonged to a cluster. Only a page records its last contact. */
+  readonly #reopenedMs: number | undefined;
   #hasMet = false;
   #end: HearsayError | undefined;
   /** When this object first noticed that no member is connected. */
@@ -51,6 +56,7 @@ export class Standing {
     this.#memory = memory;
     this.#node = node;
     this.isAlone = isAlone(config, node);
+    this.#reopenedMs = node.cluster === null ? undefined : Date.now();
   }
 
   /** Reports how much of the local data is on members, according to what they have advertised. */
@@ -64,10 +70,11 @@ export class Standing {
     const isOffline = !hasMember(links);
     // The connection to a lost member may take another moment to close.
     this.#missedMs = isOffline && this.#hasMet ? (this.#missedMs ?? Date.now()) : undefined;
+    const sinceMs = this.#node.partedMs ?? this.#missedMs ?? this.#memory?.metMs ?? this.#reopenedMs;
     return {
       onlyHere,
       savedOn: complete.length,
-      offlineSinceMs: isOffline ? (this.#node.partedMs ?? this.#missedMs ?? this.#memory?.metMs ?? null) : null,
+      offlineSinceMs: isOffline ? (sinceMs ?? null) : null,
     };
   }
 

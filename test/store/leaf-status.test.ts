@@ -1,11 +1,12 @@
 /** What a leaf says of where its writes are, and since when nobody is there. */
 import { expect, test } from 'vitest';
-import { open } from '../../src/index.ts';
+import { open, type Store } from '../../src/index.ts';
 import type { Config } from '../../src/node/options.ts';
 import type { Node } from '../../src/node/node.ts';
 import { Standing } from '../../src/store/standing.ts';
 import { eventually } from '../support/eventually.ts';
-import { afterEachTidy, later } from '../support/stores.ts';
+import { openCluster } from '../support/spaces.ts';
+import { afterEachTidy, later, openStore, temporaryDir } from '../support/stores.ts';
 
 afterEachTidy();
 
@@ -31,6 +32,28 @@ test('a leaf whose node was replaced is in sync with the new one, and both say s
   expect(leaf.status().leaf).toEqual({ ...saved, offlineSinceMs: expect.any(Number) });
   await leaf.counter('n').add(1);
   expect(leaf.status().leaf).toMatchObject({ onlyHere: 1, savedOn: 0 });
+});
+
+test.each([undefined, 'team:7'])('a leaf that is reopened offline is offline since then (space %s)', async (space) => {
+  const [member] = (await openCluster(1)) as [Store];
+  const options = { dir: temporaryDir(), role: 'leaf', space } as const;
+  const fresh = await openStore(options);
+  expect(fresh.status().leaf?.offlineSinceMs).toBeNull();
+  await fresh.close();
+  const online = await openStore({ ...options, join: [member.address as string] });
+  await online.counter('n').add(1);
+  await online.synced();
+  expect(online.status().leaf?.offlineSinceMs).toBeNull();
+  await online.close();
+  await member.close();
+
+  const openedMs = Date.now();
+  const offline = await openStore(options);
+  const { sync, leaf } = offline.status();
+  expect(sync).toBe('cut off');
+  expect(leaf?.offlineSinceMs).toBeGreaterThanOrEqual(openedMs);
+  await offline.counter('n').add(1);
+  expect(offline.status().leaf?.offlineSinceMs).toBe(leaf?.offlineSinceMs);
 });
 
 test('is offline since now when a connection is lost and has not ended yet, and not since the run before', () => {
