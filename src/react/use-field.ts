@@ -1,6 +1,8 @@
 /** Binds an input to one field of a row. draft.ts decides what the input shows. */
 import { useMemo } from 'react';
+import type { Column } from '../collections/definition.ts';
 import { type Collection, collection, type Definition, type Editable, type Fields } from '../collections/index.ts';
+import { readingOf } from '../collections/validation.ts';
 import { Draft } from './draft.ts';
 import { useStore } from './provider.ts';
 import { useLive } from './use-live.ts';
@@ -14,9 +16,10 @@ export interface FieldState<T> {
   readonly set: (value: T) => void;
   /** Drops the draft. What was written stays. */
   readonly reset: () => void;
-  /** For an `<input>`, `<textarea>` or `<select>` of a text or a number. */
+  /** For an `<input>`, `<textarea>` or `<select>` of a text or a number, and for the checkbox of a boolean. */
   readonly props: {
     readonly value: string;
+    readonly checked: boolean;
     readonly 'aria-invalid': boolean;
     readonly onChange: (event: { readonly target: Control }) => void;
     readonly onFocus: () => void;
@@ -29,8 +32,11 @@ export interface FieldState<T> {
 interface Control {
   readonly value: string;
   readonly type?: string;
+  readonly checked?: boolean;
   readonly validity?: { readonly badInput: boolean };
 }
+
+const hasDefault = (column: Column): boolean => readingOf(column, undefined)?.output !== undefined;
 
 /**
  * Returns the state of an input for one field. Each valid change is written at once. The input keeps what was typed
@@ -51,10 +57,14 @@ export function useField<F extends Fields, Name extends keyof F & string>(
   return useMemo(() => {
     const { value, text, issue } = shown;
     const onChange = ({ target }: { readonly target: Control }): void => {
+      if (target.type === 'checkbox') return draft.set(target.checked);
       const isNumber = target.type === 'number' || typeof rows.editable(id, name).get() === 'number';
       if (!isNumber) return draft.set(target.value, target.value);
       const number = target.value.trim() === '' ? undefined : Number(target.value);
-      const isBad = target.validity?.badInput === true || (number !== undefined && !Number.isFinite(number));
+      // Writing undefined would store the default, which an empty input does not show.
+      const isBad =
+        target.validity?.badInput === true ||
+        (number === undefined ? hasDefault(rows.definition.columns.get(name) as Column) : !Number.isFinite(number));
       draft.set(number, target.value, isBad ? 'expected a number' : undefined);
     };
     return {
@@ -64,6 +74,7 @@ export function useField<F extends Fields, Name extends keyof F & string>(
       reset: draft.reset,
       props: {
         value: text ?? (typeof value === 'string' || typeof value === 'number' ? String(value) : ''),
+        checked: value === true,
         'aria-invalid': issue !== undefined,
         onChange,
         onFocus: draft.focus,

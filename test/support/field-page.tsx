@@ -15,13 +15,19 @@ const tasks = defineCollection('tasks', {
   required: z.string().min(1, 'Enter a title.'),
   trimmed: z.string().trim(),
   price: z.number().transform((euros) => euros * 100),
+  done: false,
+  urgent: z.boolean().optional(),
+  amount: z.number().default(5),
+  limit: z.number().optional(),
 });
+
+const TYPES: Record<string, string> = { done: 'checkbox', urgent: 'checkbox', amount: 'number', limit: 'number' };
 
 function Input({ id, name }: { id: string; name: keyof typeof tasks.fields }): ReactNode {
   const { props, issue } = useField(tasks, id, name);
   return (
     <p>
-      <input id={name} {...props} />
+      {name === 'trimmed' ? <textarea id={name} {...props} /> : <input id={name} type={TYPES[name]} {...props} />}
       <output id={`${name}-issue`}>{issue}</output>
     </p>
   );
@@ -52,7 +58,7 @@ const app = {
   },
   /** The inputs have no key for the row, so they stay mounted when it changes. */
   show(id: string): void {
-    const inputs = (['plain', 'required', 'trimmed', 'price'] as const).map((name) => (
+    const inputs = (Object.keys(tasks.fields) as (keyof typeof tasks.fields)[]).map((name) => (
       <Input key={name} id={id} name={name} />
     ));
     flushSync(() =>

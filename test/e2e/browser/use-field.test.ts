@@ -117,6 +117,34 @@ describe.skipIf(command === undefined)('an input bound with useField', () => {
     await stores('price', 500.05);
   });
 
+  test.each(['done', 'urgent'])('saves a checkbox, and shows an undo and a remote change (%s)', async (name) => {
+    const { page, stores, setRemotely } = await start();
+    const isTicked = (is: boolean) => eventually(async () => expect(await page.isChecked(`#${name}`)).toBe(is));
+    await page.click(`#${name}`);
+    await stores(name, true);
+    await isTicked(true);
+    await page.click(`#${name}`);
+    await stores(name, false);
+    await page.evaluate(() => app.undo());
+    await isTicked(true);
+    await stores(name, true);
+    await setRemotely(name, false);
+    await isTicked(false);
+  });
+
+  test('an empty number input clears an optional field, and does not write a default', async () => {
+    const { page, node, shows, stores } = await start();
+    for (const name of ['amount', 'limit']) {
+      await page.fill(`#${name}`, '500');
+      await stores(name, 500);
+      await page.fill(`#${name}`, '');
+    }
+    await eventually(() => expect(node.map('tasks/a').get('limit')).toBeUndefined());
+    await shows('limit', '');
+    await shows('amount', '', 'expected a number');
+    await stores('amount', 500);
+  });
+
   test('follows an undo at once, and a remote change when the user pauses', async () => {
     const { page, type, shows, stores, pause, setRemotely } = await start();
     await type('trimmed', ' it');
