@@ -94,6 +94,13 @@ describe('the safety sentence', () => {
 
   test.each<[string, Safety, Safety['level'], string, string?]>([
     ['a healthy cluster', safety({ b: {}, c: {} }), 'ok', 'All writes are on all 3 members.'],
+    [
+      'a leaf that has never been connected',
+      safety({}, {}, { sync: 'cut off', leaf: { onlyHere: 1, savedOn: 0, offlineSinceMs: null } }),
+      'bad',
+      'it is offline',
+      'Check the network',
+    ],
     ['a single node', safety({}), 'warn', 'on this node only', '--join'],
     [
       'a failed store',

@@ -35,7 +35,7 @@ export function safetyOf(status: Status, graph: Graph): Safety {
       advice: 'To bring it back, restart it with "hearsay start --rejoin".',
     };
   }
-  if (status.leaf !== undefined) return safetyOfLeaf(status.leaf);
+  if (status.leaf !== undefined) return safetyOfLeaf(status.leaf, status.sync === 'cut off');
   if (graph.vertices.length > 1) return safetyOfMember(graph);
   return {
     level: 'warn',
@@ -46,9 +46,9 @@ export function safetyOf(status: Status, graph: Graph): Safety {
   };
 }
 
-function safetyOfLeaf({ onlyHere, savedOn, offlineSinceMs }: NonNullable<Status['leaf']>): Safety {
+function safetyOfLeaf({ onlyHere, savedOn, offlineSinceMs }: NonNullable<Status['leaf']>, isCutOff: boolean): Safety {
   const unsent = `${count(onlyHere, 'write')} of this leaf ${onlyHere === 1 ? 'is' : 'are'} not known to be on any member`;
-  if (offlineSinceMs !== null) {
+  if (isCutOff || offlineSinceMs !== null) {
     return {
       level: onlyHere > 0 ? 'bad' : 'warn',
       sentence: `${onlyHere > 0 ? unsent : 'All writes of this leaf have reached a member'}, and it is offline.`,
