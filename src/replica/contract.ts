@@ -52,6 +52,7 @@ import type { DataFile } from '../repair/guard.ts';
 import type { Expected } from './meeting.ts';
 import type { RoleMaker } from './role.ts';
 import type { SpaceOptions } from './space-hooks.ts';
+import type { History } from '../sync/upload/history.ts';
 import type { Holders } from '../sync/holders.ts';
 import type { RefusalInbox } from './refusal-inbox.ts';
 import type { Removals } from './removals.ts';
@@ -233,6 +234,8 @@ export interface ReplicaData {
   readonly rules: Rules | undefined;
   /** A leaf's refused writes. Null on a member. */
   readonly refusals: RefusalInbox | null;
+  /** Null on a member. */
+  readonly history: History | null;
   /** Null in a web page. */
   readonly wallClock: WallClock | null;
 }

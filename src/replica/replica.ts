@@ -28,6 +28,7 @@ import type { ClockBases } from '../sync/clock-bases.ts';
 import type { Holders } from '../sync/holders.ts';
 import { Link } from '../sync/link.ts';
 import { SyncMark } from '../sync/sync-mark.ts';
+import type { History } from '../sync/upload/history.ts';
 import { Components } from './components.ts';
 import type { ReplicaCore, ReplicaMeasures, ReplicaOptions, ReplicaStatus } from './contract.ts';
 import { dispatch } from './dispatch.ts';
@@ -52,6 +53,7 @@ export class Replica implements ReplicaCore {
   readonly removals: Removals;
   readonly rules: Rules | undefined;
   readonly refusals: RefusalInbox | null;
+  readonly history: History | null;
   /** Undefined in the default space. */
   readonly space: SpaceHooks | undefined;
   readonly spaceName: string | undefined;
@@ -72,6 +74,7 @@ export class Replica implements ReplicaCore {
     this.removals = parts.removals;
     this.rules = parts.roleHooks.rules;
     this.refusals = parts.roleHooks.refusals;
+    this.history = parts.history;
     this.wallClock = parts.roleHooks.wallClock;
     this.writerIds = parts.roleHooks.writerIds;
     this.spaceName = options.space?.name;

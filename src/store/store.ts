@@ -295,6 +295,7 @@ export class Store extends Handles<Write> {
       await node.flush();
     };
     this.#undoLog = new UndoLog(node, replica.engine, () => node.flush().then(() => this.synced()));
+    if (replica.history !== null) replica.history.undos = this.#undoLog;
     host.slot.noteUndos = async (notes) => {
       this.#undoLog.add(notes);
       await node.flush();
@@ -356,8 +357,8 @@ export class Store extends Handles<Write> {
       redial: () => this.#peers.redial(),
     });
     if (signingIn !== undefined) await signingIn;
-    this.#peers.start();
     this.#undoLog.start();
+    this.#peers.start();
     await this.#node.flush();
     if (where !== null) {
       this.#served = await this.#platform.serve({

@@ -1,5 +1,6 @@
 /**
- * Corrects counters after an undo or redo whose step a member has refused.
+ * Keeps counters right after an undo or redo whose step a member has refused. The leaf's upload has the member refuse
+ * such an undo too (src/sync/upload/upload.ts). If it was sent another way or before its note was stored, it is corrected:
  *
  *     +5 (refused), undo: −5 (accepted)      the correction adds 5
  *
@@ -25,6 +26,7 @@ import { addToCounter, chainBegin } from '../../crdts/types/counter.ts';
 import type { Node } from '../node/node.ts';
 import { SLICE_RECORDS } from '../replica/removals.ts';
 import { refusedDotsOf, stateIn } from '../replica/stored-refusals.ts';
+import type { Undos } from '../sync/upload/history.ts';
 
 const NOTES: Key = 'h\0\0n';
 
@@ -44,12 +46,14 @@ export interface UndoNote {
   readonly resets: readonly Path[];
 }
 
-export class UndoLog {
+export class UndoLog implements Undos {
   readonly #node: Node;
   readonly #engine: Engine;
   readonly #synced: () => Promise<void>;
   /** The stored notes, oldest first. */
   readonly #notes = new Map<Key, Uint8Array>();
+  /** The keys of the notes with additions, by the first dot of their write. */
+  readonly #keys = new Map<string, Key>();
   #lastNumber = 0;
   #bytes = 0;
   #isWaiting = false;
@@ -65,6 +69,7 @@ export class UndoLog {
   start(): void {
     for (const [key, bytes] of this.#engine.store.range(NOTES, endOfPrefix(NOTES))) {
       this.#notes.set(key, Uint8Array.from(bytes));
+      this.#index(key, noteIn(bytes));
       this.#bytes += bytes.length;
       this.#lastNumber = numberOfKey(key, NOTES.length);
     }
@@ -77,10 +82,26 @@ export class UndoLog {
       const isNeeded = note.additions.length > 0 || this.#notes.size > 0;
       const bytes = encodeUtf8(JSON.stringify(note));
       // A reset prevents a wrong correction, so it may exceed the limit for longer.
-      if (isNeeded && this.#bytes + bytes.length <= BYTES_MAX * (note.resets.length > 0 ? 2 : 1))
-        this.#set(NOTES + keyOfNumber(++this.#lastNumber), bytes);
+      if (isNeeded && this.#bytes + bytes.length <= BYTES_MAX * (note.resets.length > 0 ? 2 : 1)) {
+        const key = NOTES + keyOfNumber(++this.#lastNumber);
+        this.#index(key, note);
+        this.#set(key, bytes);
+      }
     }
     void this.#awaitVerdicts();
+  }
+
+  #index(key: Key, { runs: [first], additions }: UndoNote): void {
+    if (first !== undefined && additions.length > 0) this.#keys.set(first[0] + first[1], key);
+  }
+
+  startsAt({ actor, n }: Dot): boolean {
+    return this.#keys.has(actor + n);
+  }
+
+  isSurplus({ actor, n }: Dot): boolean {
+    const bytes = this.#notes.get(this.#keys.get(actor + n) ?? '');
+    return bytes !== undefined && followsRefusal(noteIn(bytes), refusedDotsOf(stateIn(this.#engine.store)));
   }
 
   #set(key: Key, bytes: Uint8Array | undefined): void {
@@ -131,9 +152,8 @@ export class UndoLog {
     // A tab sends its notes again if the leader changes before it answers.
     const seen = new Set<string>();
     for (const { key, bytes, note } of notes) {
-      const { runs, reverted, additions } = note;
-      const refusedCount = [...reverted.map(wasRefused), false].indexOf(false);
-      const isSurplus = refusedCount % 2 === 1 && !wasRefused(runs) && !seen.has(runs.join());
+      const { runs, additions } = note;
+      const isSurplus = followsRefusal(note, refused) && !wasRefused(runs) && !seen.has(runs.join());
       seen.add(runs.join());
       const edits = (isSurplus ? additions : [])
         .filter(
@@ -142,6 +162,7 @@ export class UndoLog {
         .map(([path, amount]) => addToCounter(path, -amount));
       this.#replace(key, bytes, edits);
     }
+    this.#keys.clear();
   }
 
   /** Whether nobody has reset the counter since the write. A refused reset has replaced its chain with a copy. */
@@ -170,6 +191,11 @@ export class UndoLog {
 export function isRefused(dots: readonly Dot[], refused: Clock): boolean {
   const isIn = ({ actor, n }: Dot): boolean => refused.has(actor, n);
   return dots.length > SLICE_RECORDS ? dots.every(isIn) : dots.some(isIn);
+}
+
+/** Whether an odd number of refused writes directly precedes the note's write. */
+function followsRefusal({ reverted }: UndoNote, refused: Clock): boolean {
+  return [...reverted.map((runs) => isRefused([...dotsOf(clockIn(runs))], refused)), false].indexOf(false) % 2 === 1;
 }
 
 /** A corrupt note corrects nothing. */

@@ -265,20 +265,22 @@ describe.each(Object.keys(DEVICES) as Device[])('on %s', { timeout: 120_000 }, (
     expect(shown()).toEqual({ ...(empty as object), mark: 3 });
   });
 
+  // The rule refuses a step with "!". One with "?" is surplus, and is refused without asking the rule.
   test.each([
-    ['do! undo', 0],
-    ['do! undo redo', 5],
-    ['do undo! redo', 5],
-    ['do undo! redo undo', 0],
-    ['do! undo! redo', 5],
-    ['do! undo reset', -7],
-    ['do! undo reset!', 0],
-    ['do! undo reset! add reset', -7],
+    ['do! undo?', 0],
+    ['do! undo? redo', 5],
+    ['do! undo? redo!', 0],
+    ['do undo! redo?', 5],
+    ['do undo! redo? undo', 0],
+    ['do! undo? reset', -7],
+    ['do! undo? reset!', 0],
+    ['do! undo? reset! add reset', -7],
   ])('"%s" changes a counter by %i, also if the device restarts before the verdicts', async (story, change) => {
     const steps = story.split(' ');
+    const judged = steps.filter((step) => !step.endsWith('?'));
     // Each batch changes the counter once, so its number tells whether it is marked.
     let batchCount = Number.NEGATIVE_INFINITY;
-    const validate: Rule = ({ type }) => type !== 'counter' || steps[batchCount++]?.endsWith('!') !== true;
+    const validate: Rule = ({ type }) => type !== 'counter' || judged[batchCount++]?.endsWith('!') !== true;
     for (const restarts of [false, true]) {
       pageCount++;
       batchCount = Number.NEGATIVE_INFINITY;
@@ -294,17 +296,17 @@ describe.each(Object.keys(DEVICES) as Device[])('on %s', { timeout: 120_000 }, (
       const acts = { undo, redo, do: () => count.add(5), add: () => count.add(1), reset: () => count.reset() };
       proxy.cut();
       batchCount = 0;
-      for (const step of steps) await acts[step.replace('!', '') as 'do']();
+      for (const step of steps) await acts[step.replace(/[!?]/, '') as 'do']();
       await store.flush();
       if (restarts) {
         for (const each of [store, ...tabs.splice(0)]) await each.close();
         store = await DEVICES[device](options);
       }
       proxy.mend();
-      // The correction needs no call.
-      if (restarts) await until(() => store.status().leaf?.onlyHere === 0 && store.counter('n').get() === 7 + change);
       for (const _ of [1, 2]) await store.synced();
       expect(store.counter('n').get()).toBe(7 + change);
+      // No correction was written, which a rule could have refused.
+      expect(batchCount).toBe(judged.length);
     }
   });
 

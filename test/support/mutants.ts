@@ -1254,7 +1254,7 @@ export const MUTANTS: readonly Mutant[] = [
     failure: 'HalfRefused',
     ruled: 'a batch that a lost right has split is refused whole, and the next one arrives',
     isUploading: true,
-    patches: [patch('src/replica/rules/gate.ts', "isSplit ? 'split' : 'whole'", "'whole'")],
+    patches: [patch('src/replica/rules/gate.ts', "isSplit ? 'split' : isSurplus", 'isSurplus')],
   },
   {
     rule: 'refusal-follows',

@@ -48,10 +48,14 @@ const WALK_DOTS = 2_000;
 
 const NOTHING = new Clock();
 
-const SPLIT = 'The same batch changed data that this user may not write any more.';
+/** The reasons for refusing a batch without asking the rules. */
+const REASONS = {
+  split: 'The same batch changed data that this user may not write any more.',
+  surplus: 'The change that this would undo was refused.',
+} as const;
 
-/** How a batch has arrived: in an upload, whole or split, as held records, or as the dead dots of a full round. */
-type Way = 'whole' | 'split' | 'held' | 'dead';
+/** How a batch has arrived: in an upload (the first three), as held records, or as the dead dots of a full round. */
+type Way = 'whole' | 'split' | 'surplus' | 'held' | 'dead';
 
 export interface Judge {
   readonly hasNotes: boolean;
@@ -189,7 +193,7 @@ export class LinkGate implements Gate {
     if (this.#isFull) this.#makeRoom();
   }
 
-  batch({ records, isSplit }: Batch, { covered, ahead }: Seen, apply: Apply): boolean {
+  batch({ records, isSplit, isSurplus }: Batch, { covered, ahead }: Seen, apply: Apply): boolean {
     if (!this.isJudged && !isSplit) {
       this.#joinAll(records, apply, covered);
       return true;
@@ -207,7 +211,7 @@ export class LinkGate implements Gate {
         ? []
         : { record, ahead, wide, covered: record.isPartial ? own : either(covered, own) };
     });
-    return this.#decide(arrivals, isSplit ? 'split' : 'whole', ahead);
+    return this.#decide(arrivals, isSplit ? 'split' : isSurplus ? 'surplus' : 'whole', ahead);
   }
 
   /** The leaf's own events that are neither applied nor held. */
@@ -367,7 +371,7 @@ export class LinkGate implements Gate {
   #refusalOf(changes: readonly Change[], way: Way): Refusal | null {
     const path = changes[0]?.path;
     if (path === undefined) return null;
-    if (way === 'split') return { path, key: nameAt(path, 0), reason: SPLIT };
+    if (way === 'split' || way === 'surplus') return { path, key: nameAt(path, 0), reason: REASONS[way] };
     return this.#judge.judge(changes, this.#token, this.#link.info?.node);
   }
 

@@ -2,8 +2,8 @@
  * The batches in an `upload` message. `heads` describes each batch, and `records` has the records of all of them, in the
  * format of `writeRecords`.
  *
- *     head      4 × its number of records + flags, [its actor], the gap before its first event, its number of events
- *     flags     1: it is split, 2: its actor differs from that of the batch before
+ *     head      8 × its number of records + flags, [its actor], the gap before its first event, its number of events
+ *     flags     1: it is split, 2: its actor differs from that of the batch before, 4: it is surplus
  *
  * A path that an earlier record of the message has is written as the byte 0xff and that record's distance. The payload of
  * the first dot is then a difference from the first payload of that record. A keystroke thus takes about 30 bytes.
@@ -24,6 +24,7 @@ const COPIED_BYTES_MAX = 16 * 2 ** 20;
 
 const IS_SPLIT = 1;
 const HAS_ACTOR = 2;
+const IS_SURPLUS = 4;
 const REPEATED = '\xff';
 
 /** The events `from`–`to` of one actor, as the records that they left. It may stand for several successive batches. */
@@ -33,6 +34,8 @@ export interface Batch {
   readonly to: number;
   /** The records of some events are missing, because the leaf's token has stopped allowing them. */
   readonly isSplit: boolean;
+  /** It undoes a batch that was refused, so the member refuses it too. */
+  readonly isSurplus?: true;
   readonly records: readonly SentRecord[];
 }
 
@@ -94,9 +97,10 @@ export class BatchWriter {
     const [heads, records] = [new Writer(), new Writer()];
     let last: Batch | undefined;
     for (const batch of this.batches) {
-      const { actor, from, to, isSplit } = batch;
+      const { actor, from, to, isSplit, isSurplus } = batch;
       const end = actor === last?.actor ? last.to : null;
-      heads.varint(4 * batch.records.length + (isSplit ? IS_SPLIT : 0) + (end === null ? HAS_ACTOR : 0));
+      const flags = (isSplit ? IS_SPLIT : 0) + (end === null ? HAS_ACTOR : 0) + (isSurplus ? IS_SURPLUS : 0);
+      heads.varint(8 * batch.records.length + flags);
       if (end === null) heads.byteString(actor);
       heads.varint(from - (end ?? 0) - 1);
       heads.varint(to - from + 1);
@@ -141,8 +145,9 @@ export function readBatches(packed: Packed): Unpacked {
     const from = last.to + heads.varint() + 1;
     const to = from + heads.varint() - 1;
     refuseUnless(from <= to && to < NUMBERS_END, 'an upload');
-    const own = records.slice(first, (first += Math.floor(head / 4)));
-    batches.push({ actor: last.actor, from, to, isSplit: head % 2 === IS_SPLIT, records: own });
+    const own = records.slice(first, (first += Math.floor(head / 8)));
+    const batch = { actor: last.actor, from, to, isSplit: head % 2 === IS_SPLIT, records: own };
+    batches.push(head % 8 >= IS_SURPLUS ? { ...batch, isSurplus: true } : batch);
   }
   refuseUnless(first === records.length, 'an upload');
   return { batches, copiedBytes, shortened };

@@ -159,8 +159,11 @@ export class Upload {
     while (!reader.isSpent) {
       const batch = reader.next(link.info?.judges === true ? 0 : Math.max(1, recordsBytes - writer.byteCount));
       isGap = batch === 'gap';
-      const isSent = typeof batch === 'object' && batch.records.length > 0;
-      if (isSent && !(this.#mayFollow(writer.batches.at(-1), batch) && writer.add(batch))) break;
+      if (typeof batch === 'object' && batch.records.length > 0) {
+        const checked = this.#withVerdicts(batch, writer);
+        if (checked === null && writer.batches.length === 0) return false;
+        if (checked === null || !this.#mayFollow(writer.batches.at(-1), batch) || !writer.add(checked)) break;
+      }
       position = reader.position;
       if (typeof batch === 'string') break;
     }
@@ -171,6 +174,20 @@ export class Upload {
     if (isGap) return this.#atGap(position, nowMs);
     if (!isLast) this.dueMs = nowMs;
     return isLast;
+  }
+
+  /**
+   * An undo of an addition subtracts. That is wrong if the addition is refused, so the undo waits for the earlier verdicts,
+   * and is then marked as surplus. Returns null while it waits.
+   */
+  #withVerdicts(batch: Batch, writer: BatchWriter): Batch | null {
+    const { undos } = this.#uploads.history;
+    const { info, refusalDots } = this.#link;
+    const first = { actor: batch.actor, n: batch.from };
+    if (info?.judges !== true || undos?.startsAt(first) !== true) return batch;
+    if (writer.batches.length > 0 || !this.#outbox.isEmpty) return null;
+    if (refusalDots !== null && !this.#core.engine.clock.contains(refusalDots)) return null;
+    return undos.isSurplus(first) ? { ...batch, isSurplus: true } : batch;
   }
 
   /** Another member may have the forgotten events. If they arrive soon, the later batches are still judged one by one. */
