@@ -11,7 +11,7 @@
  * if somebody writes an equal value before that check, their write is taken for this tab's.
  *
  * A member's *correction* of a refused write does not interrupt the series, whoever's write it was. A correction is a
- * copy of a value with its timestamp, or a tombstone with the timestamp 0 (docs/internals/decisions/0026).
+ * copy of a value with its timestamp, or a tombstone with the timestamp 0 (decision 26).
  *
  * This tab may write again before it hears of a refusal. The later change must not bring the refused value back:
  *

@@ -1,4 +1,4 @@
-/** Opens a store on Node, with disk storage and networking. */
+/** Builds a store on Node, with disk storage and networking. */
 import { randomBytes } from 'node:crypto';
 import { resolve } from 'node:path';
 import { HearsayError } from '../../crdts/error.ts';
@@ -51,7 +51,7 @@ export interface Environment {
   readonly roleWith: typeof roleInNodeWith;
 }
 
-const NODE: Environment = {
+export const NODE: Environment = {
   dial: dialWebSocket,
   serve,
   openSpans,
@@ -60,22 +60,7 @@ const NODE: Environment = {
   roleWith: roleInNodeWith,
 };
 
-/**
- * Opens the store in `options.dir`, creating it if necessary, and starts dialling and listening as configured. Resolves
- * when the store is ready for reads and writes; peers may not be connected yet.
- *
- * On failure it releases all resources and throws one of these errors:
- * - options: `InvalidOption`, or `NotPermitted` if the token does not cover `interests`;
- * - disk: `StorageLocked`, `DirectoryNotWritable`, `StorageFull`, `StorageTorn`, `FormatForeign`, `FormatTooNew`,
- *   `StorageUnavailable`, `StorageFailed`;
- * - conflict with the existing store: `ClusterMismatch`, `RoleChanged`, `SpaceMismatch`, `UserMismatch`;
- * - listening: `PortInUse`, `PortForbidden`, `AddressUnavailable`.
- */
-export function open(options: OpenOptions): Promise<Store> {
-  return openIn(NODE, options);
-}
-
-/** Internal: `open`, in the given environment. */
+/** Like `open`, in the given environment. */
 export async function openIn(environment: Environment, options: OpenOptions): Promise<Store> {
   const [rules, withSpaces] = splitRules(options);
   const [limits, others] = splitSpaces(withSpaces);

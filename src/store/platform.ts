@@ -1,5 +1,5 @@
 /**
- * The services that a store needs from its platform. `open.ts` implements them for Node, and the browser build for web
+ * The services that a store needs from its platform. `open-in.ts` implements them for Node, and the browser build for web
  * pages. Using a feature that the platform lacks throws an error that names it.
  */
 import type { BackupOptions } from '../backup/backup.ts';

@@ -844,7 +844,7 @@ export class Store extends Handles<Write> {
   }
 
   /** Members only: turns agreement on, changes its voters, recovers it and reports its state. */
-  // open.ts defines it, so that it adds nothing to the code that web pages load.
+  // open-in.ts defines it, so that it adds nothing to the code that web pages load.
   declare readonly agreement: AgreementOperator;
 
   /** The port that the store listens on, or null if it is not listening. */

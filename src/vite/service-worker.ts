@@ -152,7 +152,7 @@ async function page(event) {
   return fresh;
 }
 
-// Also finds a page by its clean URL: about.html as /about, and docs/index.html as /docs.
+// Also finds a page by its clean URL: about.html as /about, and help/index.html as /help.
 async function cachedPage({ origin, pathname, search }) {
   const stem = origin + pathname.replace(/\\/$/, '');
   const copy = (await cached(origin + pathname)) ?? (pathname === '/' ? undefined : await cached(stem + '.html'));

@@ -1,5 +1,5 @@
 /**
- * Sends a leaf's own writes to one member as whole batches, in the order of writing. docs/internals/decisions/0026
+ * Sends a leaf's own writes to one member as whole batches, in the order of writing. Decision 26
  * explains why: a push or a round sends only what has survived, so a member could neither judge an overwritten write nor
  * keep a batch whole if the device is lost.
  *

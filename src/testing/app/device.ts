@@ -5,7 +5,7 @@ import { refusedWrites } from '../../accounts/refused.ts';
 import { withheldWrites } from '../../accounts/withheld.ts';
 import { collection } from '../../collections/collection.ts';
 import type { OpenOptions } from '../../node/options.ts';
-import { openIn } from '../../store/open.ts';
+import { openIn } from '../../store/open-in.ts';
 import { replacePositions } from '../../store/positions.ts';
 import type { Space, Store } from '../../store/store.ts';
 import { SimulationFailure } from '../failure.ts';

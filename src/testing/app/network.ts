@@ -5,7 +5,7 @@
 import { HearsayError } from '../../../crdts/error.ts';
 import { runtimeOf } from '../../store/space-copy.ts';
 import { inSpace } from '../../store/in-space.ts';
-import type { Environment } from '../../store/open.ts';
+import type { Environment } from '../../store/open-in.ts';
 import { roleInNodeWith } from '../../replica/roles.ts';
 import { HttpMeter } from '../../telemetry/http-meter.ts';
 import type { Connection } from '../../transport/contract.ts';

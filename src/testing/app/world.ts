@@ -5,7 +5,7 @@ import type { IssueOptions } from '../../auth/issuer.ts';
 import { ClusterKey } from '../../auth/key.ts';
 import { unreachable } from '../../protocol/unreachable.ts';
 import { roleInNodeWith } from '../../replica/roles.ts';
-import { type Environment, openIn } from '../../store/open.ts';
+import { type Environment, openIn } from '../../store/open-in.ts';
 import { replacePositions } from '../../store/positions.ts';
 import type { Space, Store } from '../../store/store.ts';
 import { SimulationFailure } from '../failure.ts';
