@@ -723,7 +723,8 @@ describe('a leaf that is never seen again', () => {
     const world = new World();
     const members: [WireNode, WireNode] = [world.node('a'), world.node('b')];
     world.connect(...members);
-    const tab = world.node('tab', { role: 'leaf' });
+    // An upload would leave no causal context.
+    const tab = world.node('tab', { role: 'leaf', historyBytes: 0 });
     const link = world.connect(tab, members[0]);
     world.run(1_000);
     world.isDiskStalled = true;
