@@ -39,7 +39,7 @@ export const APP_MUTANTS: readonly AppMutant[] = [
     fault: 'a refused step stays in the undo history',
     options: { isOnlyVoting: true },
     seed: 1,
-    patches: [['live/undo', 'isRefused(write, refused)', 'false']],
+    patches: [['live/undo', 'isRefused(dots, refused)', 'false']],
   },
   {
     law: 'Law5',
