@@ -74,9 +74,7 @@ export class LeafRole implements RoleHooks {
   }
 
   closing(): void {
-    // In this order, the message does not wait for the commit of the sweep, which ends after the links have closed.
     this.#writerId.end();
-    this.sweep();
   }
 
   // ---------------------------------------------------------------- a member's tasks

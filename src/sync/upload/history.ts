@@ -75,6 +75,7 @@ export class History {
   readonly #bytesMax: number;
   /** Null if the store has not recorded it. All events count as unsent then. */
   #start: Dot | null;
+  #isStartSaved = true;
   /** Counted on first use. */
   #bytes: number | undefined;
   readonly #spared = new Map<Path, Spared[]>();
@@ -98,6 +99,7 @@ export class History {
     let decision = null as Decision | null;
     const decide: Edit['decide'] = (seen, dot) => (decision = edit.decide((before = seen), dot));
     const dot = this.#core.engine.apply({ ...edit, decide }, time);
+    if (dot !== null) this.#saveStart();
     if (dot !== null && decision !== null && before.length > decision.keep.length)
       this.#keep(edit.path, before, decision, dot);
     return dot;
@@ -197,6 +199,7 @@ export class History {
     const { runs } = this;
     const start = this.#start;
     if (position === null || (start !== null && !runs.isBefore(start, position))) return;
+    const bytes = this.byteCount;
     const isOld = (dot: Dot): boolean => runs.isBefore(dot, position);
     // The actors of the later events are skipped whole. Those of an earlier node id are not listed, and so count as old.
     let from = REPLACED;
@@ -208,8 +211,16 @@ export class History {
     this.#deleteRange(from, SPARED);
     for (const path of this.#spared.keys()) this.#forgetSpared(path, isOld);
     this.#start = position;
+    this.#isStartSaved = false;
+    if (this.byteCount < bytes) this.#saveStart();
+  }
+
+  /** It goes with other writes. A commit of its own would cost each online write a second one. */
+  #saveStart(): void {
+    if (this.#isStartSaved || this.#start === null) return;
+    this.#isStartSaved = true;
     writer.reset();
-    writeDot(position);
+    writeDot(this.#start);
     this.#put(START);
   }
 
