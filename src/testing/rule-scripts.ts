@@ -393,6 +393,28 @@ const UPLOAD_SCRIPTS: Readonly<Record<string, (stage: Stage) => void>> = {
     stage.end('OtherUndone', KEY, '');
   },
 
+  "a leaf's delete removes its own copy after another leaf's refusal has copied that again"(stage) {
+    const { a, writer, other, cluster } = stage;
+    stage.write(a, [set(KEY, 'old')]);
+    stage.wait();
+    stage.disconnect(other);
+    stage.write(other, [set(KEY, BAD)]);
+    // The writer deletes its refused value before the copy reaches it, and the delete is lost with the connection.
+    cluster.ways.hold(a.index, writer.index, true, cluster.nowMs);
+    stage.write(writer, [set(KEY, BAD)]);
+    stage.wait(500);
+    cluster.ways.hold(writer.index, a.index, true, cluster.nowMs);
+    stage.write(writer, [removeRecord(KEY)]);
+    cluster.ways.hold(a.index, writer.index, false, cluster.nowMs);
+    stage.wait(500);
+    stage.expect('Stalled', writer, KEY, 'old');
+    stage.disconnect(writer);
+    cluster.ways.hold(writer.index, a.index, false, cluster.nowMs);
+    stage.connect(other, a);
+    stage.wait();
+    stage.end('OtherUndone', KEY, '');
+  },
+
   'a batch that a lost right has split is refused whole, and the next one arrives'(stage) {
     const [lost, kept, later] = [register('a/1'), register('b/1'), register('b/2')];
     stage.write(stage.a, [set(kept, 'old')]);

@@ -1263,7 +1263,7 @@ export const MUTANTS: readonly Mutant[] = [
     ruled: 5,
     isUploading: true,
     patches: [
-      patch('src/replica/rules/values.ts', 'if (writer !== null && latest', 'if (writer === undefined && latest'),
+      patch('src/replica/rules/values.ts', 'return writer !== null && latest', 'return writer === undefined && latest'),
     ],
   },
 ];

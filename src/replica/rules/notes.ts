@@ -37,8 +37,8 @@ export interface Copy {
   readonly generation: number;
   /** The refused tombstone, if the refused write was a delete. A member with other rules may hold it. */
   readonly refused: Dot | null;
-  /** For a value: the refused event, if there was one. Absent in the notes of earlier releases. */
-  readonly cause?: Dot | null;
+  /** For a value: the refused events that caused this copy and those before it. Absent in the notes of earlier releases. */
+  readonly causes?: readonly Dot[];
   /** For a counter: the part of the original chain that the copy stands for. */
   readonly stretch: Stretch | null;
 }

@@ -43,6 +43,9 @@ type IsOutdated = (entry: Entry, copy: Copy) => boolean;
 /** Each copy is compared with this many of a record's latest events. If only an earlier one replaced it, it stays. */
 const COMPARED_EVENTS_MAX = 32;
 
+/** A note names the latest refused event of this many writers. */
+const CAUSES_MAX = 16;
+
 export const byDot = (a: Dot, b: Dot): number => (a.actor === b.actor ? a.n - b.n : a.actor < b.actor ? -1 : 1);
 
 export class ValueCorrections {
@@ -67,7 +70,9 @@ export class ValueCorrections {
       const earlier = this.#notes.copyAt(entry);
       if (earlier !== undefined) this.#notes.forget(entry);
       const generation = (earlier?.generation ?? 0) + 1;
-      return { path, original: earlier?.original ?? { actor, n }, generation, refused, cause, stretch: null };
+      const others = earlier?.causes?.filter((each) => each.actor !== cause?.actor) ?? [];
+      const causes = others.concat(cause ?? []).slice(-CAUSES_MAX);
+      return { path, original: earlier?.original ?? { actor, n }, generation, refused, causes, stretch: null };
     });
     this.#notes.announce(copies);
     // A write for each of many values would store the record as many times.
@@ -115,12 +120,14 @@ export class ValueCorrections {
     const hasRefused = except(sent, added).some(
       ({ kind, actor, n }) => kind !== 'ghost' && this.#engine.pathOf(actor, n) === null,
     );
+    // The writer of a refused write has gone on. It had seen the original, whatever its wall clock says.
+    const isFollowed = (cause: Dot): boolean => {
+      const writer = theirCoverage.has(cause.actor, cause.n) ? writerOf(cause) : null;
+      return writer !== null && latest.some((each) => writerOf(each) === writer && !isSameDot(each, cause));
+    };
     return (entry, copy) => {
-      const { original, cause } = copy;
-      // The writer of the refused write has gone on. It had seen the original, whatever its wall clock says.
-      const writer = cause && theirCoverage.has(cause.actor, cause.n) ? writerOf(cause) : null;
-      if (writer !== null && latest.some((each) => writerOf(each) === writer && !isSameDot(each, cause ?? null)))
-        return true;
+      const { original, causes = [] } = copy;
+      if (causes.some(isFollowed)) return true;
       const later = latest.filter((each) => isLater(each, entry, copy));
       if (later.length === 0 || !theirCoverage.has(original.actor, original.n)) return false;
       if (names.has(nameOf(original))) return false;
