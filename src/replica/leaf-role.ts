@@ -58,6 +58,8 @@ export class LeafRole implements RoleHooks {
   caughtUp(link: Link): void {
     this.#writerId.caughtUp(link);
     this.refusals.heard(link, true);
+    // A short run may end before its first sweep.
+    this.sweep();
   }
 
   joined(_link: Link, records: readonly SentRecord[]): void {
