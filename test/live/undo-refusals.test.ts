@@ -1,13 +1,14 @@
 /** Undo and redo when a real member refuses some of the writes. */
 import 'fake-indexeddb/auto';
 import fc from 'fast-check';
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import { WebSocket } from 'ws';
 import { refusedWrites } from '../../src/accounts/index.ts';
 import { open as openPage } from '../../src/browser/open.ts';
 import { collection, counter, defineCollection, field, set } from '../../src/collections/index.ts';
 import { generateKey, issueToken, type OpenOptions, type Rule, type Store } from '../../src/index.ts';
 import { type UndoOptions, undoHistory } from '../../src/live/index.ts';
+import { UndoLog } from '../../src/store/undo-log.ts';
 import { runs } from '../support/effort.ts';
 import { eventually } from '../support/eventually.ts';
 import { openLeaf, openProxied } from '../support/files.ts';
@@ -277,11 +278,18 @@ describe.each(Object.keys(DEVICES) as Device[])('on %s', { timeout: 120_000 }, (
     ['do! undo? reset! add reset', -7],
   ])('"%s" changes a counter by %i, also if the device restarts before the verdicts', async (story, change) => {
     const steps = story.split(' ');
-    const judged = steps.filter((step) => !step.endsWith('?'));
+    let judged: string[] = [];
     // Each batch changes the counter once, so its number tells whether it is marked.
     let batchCount = Number.NEGATIVE_INFINITY;
     const validate: Rule = ({ type }) => type !== 'counter' || judged[batchCount++]?.endsWith('!') !== true;
-    for (const restarts of [false, true]) {
+    for (const way of ['marked', 'marked, restarting', 'unmarked, restarting']) {
+      const [isMarked, restarts] = [way.startsWith('marked'), way.endsWith('restarting')];
+      // As in a leaf without its history, the undo is then judged and accepted, and the leaf corrects it.
+      if (!isMarked) {
+        const spy = vi.spyOn(UndoLog.prototype, 'startsAt').mockReturnValue(false);
+        later(() => spy.mockRestore());
+      }
+      judged = steps.filter((step) => !isMarked || !step.endsWith('?'));
       pageCount++;
       batchCount = Number.NEGATIVE_INFINITY;
       const { member, proxy } = await openProxied({ key, validate, pace: QUICK, spaces: spacesOption() });
@@ -306,7 +314,7 @@ describe.each(Object.keys(DEVICES) as Device[])('on %s', { timeout: 120_000 }, (
       for (const _ of [1, 2]) await store.synced();
       expect(store.counter('n').get()).toBe(7 + change);
       // No correction was written, which a rule could have refused.
-      expect(batchCount).toBe(judged.length);
+      if (isMarked) expect(batchCount).toBe(judged.length);
     }
   });
 
