@@ -167,11 +167,21 @@ export class Keeper {
 
   // ---------------------------------------------------------------- reading
 
-  /** Applies what the log has, follows it, and writes local changes as they come. Does nothing unless paused. */
+  /**
+   * Applies what the log has, follows it, and writes local changes as they come. Does nothing unless paused. A failed
+   * store can still be read: the log is applied, the failure is reported, and the keeper stays paused.
+   */
   resume(): void {
     if (this.#watch !== null || this.#isClosed) return;
-    // The watch begins before the log is read, so that no change falls between the two.
-    const watch = this.#store.watch(this.#key);
+    let watch: Watch;
+    try {
+      // The watch begins before the log is read, so that no change falls between the two.
+      watch = this.#store.watch(this.#key);
+    } catch (error) {
+      if (codeOf(error) !== 'StorageFull' && codeOf(error) !== 'StorageFailed') throw error;
+      this.#catchUp(undefined, true);
+      return this.#failed(error as Error);
+    }
     this.#watch = watch;
     void this.#follow(watch);
     try {
