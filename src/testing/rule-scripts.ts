@@ -298,6 +298,36 @@ const SCRIPTS: Readonly<Record<string, (stage: Stage) => void>> = {
     stage.end('NotReverted', KEPT, 'old');
   },
 
+  'a value that one member has accepted is removed when another refuses its overwrite early in a round'(stage) {
+    const { a, b, writer, cluster } = stage;
+    stage.write(writer, [set(KEY, 'old')]);
+    stage.wait();
+    stage.disconnect(writer);
+    stage.connect(writer, b);
+    stage.wait();
+    cluster.ways.hold(b.index, a.index, true, cluster.nowMs);
+    stage.write(writer, [set(KEY, 'first'), addToCounter(KEPT_COUNT, 5)]);
+    stage.wait(1_500);
+    stage.expect('Stalled', b, KEY, 'first');
+    // The leaf keeps no history of what B has, so A gets a round. It is too large to be held until it completes.
+    stage.disconnect(writer);
+    stage.write(writer, [set(KEY, BAD), resetCounter(KEPT_COUNT)]);
+    for (let at = 0; at < 15; at++) stage.write(writer, [set(register(`large/${at}`), 'x'.repeat(100_000))]);
+    stage.connect(writer, a);
+    const hasRefused = (): boolean => 'rules: refused' in cluster.processes.statusOf(a).counts;
+    stage.onStep = (node) => node === a && hasRefused() && cluster.ways.hold(writer.index, a.index, true, cluster.nowMs);
+    stage.wait(4_000);
+    stage.onStep = () => {};
+    if (!hasRefused()) failure('NotRefused', `${a.name} has refused nothing.`);
+    // B has the correction by now. The round completes before A hears of the first value.
+    cluster.ways.hold(writer.index, a.index, false, cluster.nowMs);
+    stage.wait();
+    cluster.ways.hold(b.index, a.index, false, cluster.nowMs);
+    stage.wait(500);
+    for (const path of [KEY, KEPT_COUNT]) stage.expect('Diverged', b, path, stage.read(a, path));
+    stage.end('Diverged', KEY, 'old');
+  },
+
   'of two members with different rules, the one that refuses prevails'(stage) {
     stage.write(stage.a, [set(ONLY_B, 'old')]);
     stage.connect(stage.writer, stage.b);

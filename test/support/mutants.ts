@@ -1030,6 +1030,13 @@ export const MUTANTS: readonly Mutant[] = [
     patches: [patch('src/replica/rules/gate.ts', '(batch) => batch.includes(last)', '() => false')],
   },
   {
+    rule: 'refusal-covers',
+    without: 'a correction covers the events that the round has skipped',
+    failure: 'Diverged',
+    ruled: 'a value that one member has accepted is removed when another refuses its overwrite early in a round',
+    patches: [patch('src/replica/rules/gate.ts', 'if (skipped.isEmpty) continue;', 'continue;')],
+  },
+  {
     rule: 'refusal-whole',
     without: 'the rest of a batch that another member has refused waits',
     failure: 'RefusedSeen',

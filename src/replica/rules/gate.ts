@@ -346,6 +346,7 @@ export class LinkGate implements Gate {
       return false;
     }
     if (refusal === null && way === 'dead') return true;
+    if (refusal !== null && way === 'held' && !this.#coverSkipped(batch)) return false;
     if (refusal !== null) this.#judge.revert(changed, refusal, this.#link);
     else {
       for (const { record, ahead, covered, wide } of batch) {
@@ -365,6 +366,26 @@ export class LinkGate implements Gate {
       this.#link,
       batch.map(({ record }) => record),
     );
+    return true;
+  }
+
+  /**
+   * ⚑ refusal-covers: a round skips the leaf's overwritten events, and adds them to the clock when it completes. Another
+   * member may hold one. So a correction must carry them as causal context. Returns false if that copy is too costly now.
+   */
+  #coverSkipped(batch: readonly Pick<Arrival, 'record' | 'ahead'>[]): boolean {
+    const { engine } = this.#core;
+    const { rights, rewrites } = this.#link;
+    const sent = clockOf(batch.flatMap(({ record }) => record.entries));
+    for (const ahead of new Set(batch.map((arrival) => arrival.ahead))) {
+      const skipped = (rights?.ownOf(ahead) ?? NOTHING).minus(sent).minus(engine.clock);
+      if (skipped.isEmpty) continue;
+      if (rewrites?.payForCopy(skipped.intervalCount) === false) return false;
+      const records = batch
+        .filter((arrival) => arrival.ahead === ahead && !arrival.record.isPartial)
+        .map(({ record: { path } }) => ({ path, entries: [], causalContext: null }));
+      engine.receive(records, NOTHING, skipped, WideContext.of(records, skipped, engine.clock));
+    }
     return true;
   }
 
