@@ -18,6 +18,9 @@
  *
  * An upload pays for the payloads that it sends as differences (upload/format.ts).
  *
+ * A leaf pays a dot for each record that write rules read on its behalf, beyond a few. While that leaves the balance
+ * negative, its batches are postponed (src/replica/rules/gate.ts).
+ *
  * The balance belongs to the leaf's node id, so reconnecting does not refill it.
  */
 import type { Path } from '../../crdts/path.ts';
@@ -51,6 +54,8 @@ interface Account {
   refilledMs: number;
   /** The records charged since the balance was last found not to be negative. */
   readonly charged: Set<Path>;
+  /** Whether reads of rules were charged since then. */
+  hasRead: boolean;
 }
 
 /** The accounts of a member's leaves by node id, least recently charged first. A leaf without one has the full balance. */
@@ -97,6 +102,18 @@ export class RewriteBudget {
     if (count > 0) this.#spend(count / WALKED_DOTS_A_DOT);
   }
 
+  /** Whether the rules may be asked about another batch. */
+  allowsRules(): boolean {
+    const account = this.#accounts.get(this.#node);
+    if (account === undefined) return true;
+    account.hasRead &&= this.isSpent;
+    return !account.hasRead;
+  }
+
+  chargeReads(count: number): void {
+    if (count > 0) this.#spend(count).hasRead = true;
+  }
+
   /** Charges for one copy of a causal context. Returns false, and charges nothing, if the copy must be refused. */
   payForCopy(intervalCount: number): boolean {
     return this.#pay(intervalCount / INTERVALS_A_DOT);
@@ -124,7 +141,12 @@ export class RewriteBudget {
       accounts.delete(node);
     }
     const balance = (before === undefined ? BALANCE_MAX : balanceOf(before, nowMs)) - dots;
-    const account = { balance, refilledMs: nowMs, charged: before?.charged ?? new Set<Path>() };
+    const account = {
+      balance,
+      refilledMs: nowMs,
+      charged: before?.charged ?? new Set<Path>(),
+      hasRead: before?.hasRead ?? false,
+    };
     accounts.set(this.#node, account);
     return account;
   }

@@ -315,7 +315,8 @@ const SCRIPTS: Readonly<Record<string, (stage: Stage) => void>> = {
     for (let at = 0; at < 15; at++) stage.write(writer, [set(register(`large/${at}`), 'x'.repeat(100_000))]);
     stage.connect(writer, a);
     const hasRefused = (): boolean => 'rules: refused' in cluster.processes.statusOf(a).counts;
-    stage.onStep = (node) => node === a && hasRefused() && cluster.ways.hold(writer.index, a.index, true, cluster.nowMs);
+    stage.onStep = (node) =>
+      node === a && hasRefused() && cluster.ways.hold(writer.index, a.index, true, cluster.nowMs);
     stage.wait(4_000);
     stage.onStep = () => {};
     if (!hasRefused()) failure('NotRefused', `${a.name} has refused nothing.`);

@@ -12,6 +12,8 @@
  * This also keeps a write that the leaf only forwards from being refused in its name.
  * ⚑ refusal-once: a leaf pushes a write to all of its members, and would add up their copies of a counter. So they take
  * turns to refuse a reset. An upload goes to one member.
+ *
+ * A batch is also postponed while the rules' reads have spent the leaf's budget (src/sync/rewrite-budget.ts).
  */
 import { Clock, clockOf, type DotSet } from '../../../crdts/clock.ts';
 import type { Dot } from '../../../crdts/dot.ts';
@@ -26,6 +28,7 @@ import type { Apply, Gate, Intake } from '../../sync/receiver.ts';
 import type { Seen } from '../../sync/trust.ts';
 import type { Batch } from '../../sync/upload/format.ts';
 import { isNote } from './notes.ts';
+import { READS_MAX } from './reader.ts';
 import { type Change, isCounter, type Refusal } from './rule.ts';
 import { CORRECTION_TIME, except, type Meeting } from './values.ts';
 
@@ -52,13 +55,15 @@ const NOTHING = new Clock();
 const REASONS = {
   split: 'The same batch changed data that this user may not write any more.',
   surplus: 'The change that this would undo was refused.',
+  unread: 'The write rules have read too many records for these deletes. Delete it again.',
 } as const;
 
-/** How a batch has arrived: in an upload (the first three), as held records, or as the dead dots of a full round. */
-type Way = 'whole' | 'split' | 'surplus' | 'held' | 'dead';
+/** How a batch has arrived: in an upload (the first three), as held records, or as the dead dots of a full round (the last two). */
+type Way = 'whole' | 'split' | 'surplus' | 'held' | 'dead' | 'unread';
 
 export interface Judge {
   readonly hasNotes: boolean;
+  readonly paidReadCount: number;
   applyTo(token: Grant | null): boolean;
   judge(changes: readonly Change[], token: Grant | null, leaf?: string): Refusal | null;
   mayRefuse(link: Link): boolean;
@@ -316,6 +321,7 @@ export class LinkGate implements Gate {
   #decide(all: readonly Omit<Arrival, 'message' | 'event'>[], way: Way, lacking = this.#link.peer.ahead): boolean {
     const { engine } = this.#core;
     const { intake } = this.#parts;
+    if ((way === 'whole' || way === 'held') && !this.#mayAskRules()) return false;
     intake.arriving(all.map(({ record }) => record));
     const changes = new Map<Path, Change>();
     const batch = all.filter(({ record: { path, entries, isPartial }, ahead, covered }) => {
@@ -337,7 +343,10 @@ export class LinkGate implements Gate {
     const changed = this.#followed([...changes.values()], batch);
     const refusal = this.#refusalOf(changed, way);
     const isEarly =
-      refusal !== null && (way === 'held' || way === 'dead') && changed.some(endsChain) && !this.#hasTurn();
+      refusal !== null &&
+      (way === 'held' || way === 'dead' || way === 'unread') &&
+      changed.some(endsChain) &&
+      !this.#hasTurn();
     const mayWait =
       refusal !== null || this.#judge.mayBeEarly(changed) || changed.some((each) => this.#mayBeCorrection(each));
     const isCrowded = refusal !== null && !this.#judge.mayRefuse(this.#link);
@@ -392,8 +401,18 @@ export class LinkGate implements Gate {
   #refusalOf(changes: readonly Change[], way: Way): Refusal | null {
     const path = changes[0]?.path;
     if (path === undefined) return null;
-    if (way === 'split' || way === 'surplus') return { path, key: nameAt(path, 0), reason: REASONS[way] };
-    return this.#judge.judge(changes, this.#token, this.#link.info?.node);
+    if (way === 'split' || way === 'surplus' || way === 'unread')
+      return { path, key: nameAt(path, 0), reason: REASONS[way] };
+    const before = this.#judge.paidReadCount;
+    const refusal = this.#judge.judge(changes, this.#token, this.#link.info?.node);
+    this.#link.rewrites?.chargeReads(this.#judge.paidReadCount - before);
+    return refusal;
+  }
+
+  #mayAskRules(): boolean {
+    if (this.#link.rewrites?.allowsRules() !== false) return true;
+    this.#core.count('refused: rules read too much');
+    return false;
   }
 
   /** Adds to each change the copies that it would remove. If it is refused, they are copied again, in its name. */
@@ -461,8 +480,14 @@ export class LinkGate implements Gate {
     const paths = new Set<Path>();
     for (const rest = dead.clone(); !rest.isEmpty; )
       for (const { path } of engine.walk(rest, WALK_DOTS)) if (path[0] !== SYSTEM) paths.add(path);
+    if (paths.size > 0 && !this.#mayAskRules()) return false;
+    // A retry would judge all of them again and get no further. So they share the limit of one batch.
+    const readsEnd = this.#judge.paidReadCount + READS_MAX;
     return [...paths].every((path) =>
-      this.#decide([{ record: { path, entries: [], causalContext: null }, ahead: NOTHING, covered: dead }], 'dead'),
+      this.#decide(
+        [{ record: { path, entries: [], causalContext: null }, ahead: NOTHING, covered: dead }],
+        this.#judge.paidReadCount < readsEnd ? 'dead' : 'unread',
+      ),
     );
   }
 

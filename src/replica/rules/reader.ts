@@ -5,7 +5,8 @@
  * A permission is checked against the state *before* the batch, or a user could grant it to themselves in that batch. A
  * reference is checked against the state *after* it, because a parent and its child may arrive together.
  *
- * Rules run on the member's only thread, so all reads for one batch share a limit.
+ * Rules run on the member's only thread, so all reads for one batch share a limit. A leaf also pays for them
+ * (src/sync/rewrite-budget.ts), which bounds the reads for many batches.
  */
 import { HearsayError } from '../../../crdts/error.ts';
 import { Handles, type Host } from '../../../crdts/handles.ts';
@@ -47,11 +48,15 @@ export class SpaceReader extends Handles<never> {
 }
 
 /** Returns the reader for one batch. `changed` has the records that the batch changes, as they will be. */
-export function readerOf(stored: RecordSource, changed: () => Iterable<StoredRecord>, nowMs: number): SpaceReader {
-  let readCount = 0;
+export function readerOf(
+  stored: RecordSource,
+  changed: () => Iterable<StoredRecord>,
+  nowMs: number,
+  tally: { readCount: number },
+): SpaceReader {
   const countReads = (count: number): void => {
-    readCount += count;
-    if (readCount > READS_MAX)
+    tally.readCount += count;
+    if (tally.readCount > READS_MAX)
       throw new RangeError(
         `The rules have read over ${READS_MAX} records for one batch. Read by id instead of scanning.`,
       );

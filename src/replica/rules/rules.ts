@@ -25,7 +25,7 @@ import { LinkGate } from './gate.ts';
 import { isNote, Notes, type Write } from './notes.ts';
 import { Notices } from './notices.ts';
 import { bytesOf, Usage } from './quota.ts';
-import { readerOf, type RecordSource, type StoredRecord } from './reader.ts';
+import { readerOf, READS_MAX, type RecordSource, type StoredRecord } from './reader.ts';
 import {
   type AnyRule,
   type Change,
@@ -43,6 +43,9 @@ const REASON_CHARACTERS_MAX = 500;
 /** Restoring a value takes a note and an event, which cost as much as storing this many dots again. */
 const COPY_DOTS = 64;
 
+/** Reads for each changed record that a leaf does not pay for. They cost about as much as joining the record. */
+const FREE_READS = 32;
+
 /** The writer does not get the error, which may contain secrets. */
 const FAILED = 'A write rule failed. The log of the member has the error.';
 
@@ -56,6 +59,8 @@ export interface RulesParts {
 }
 
 export class Rules {
+  /** The reads of all rules so far, without the free ones. */
+  paidReadCount = 0;
   readonly #core: Core;
   readonly #parts: RulesParts;
   readonly #rules: readonly AnyRule[];
@@ -166,7 +171,8 @@ export class Rules {
     if (given[0] === undefined) return null;
     const changes = given.map((each) => (this.hasNotes && isCounter(each.path) ? this.#counters.settled(each) : each));
     const changed = (): StoredRecord[] => changes.map(({ path, after }) => [path, after]);
-    const reader = readerOf(this.#records, changed, this.#parts.now().wallMs);
+    const tally = { readCount: 0 };
+    const reader = readerOf(this.#records, changed, this.#parts.now().wallMs, tally);
     const isOwn = (entry: Entry): boolean =>
       this.#core.identity.nodeOf((this.originalOf(entry) ?? entry).actor) === leaf;
     let { path } = given[0];
@@ -186,6 +192,7 @@ export class Rules {
       return { path, key, reason: FAILED };
     } finally {
       this.#isJudging = false;
+      this.paidReadCount += Math.max(0, Math.min(tally.readCount, READS_MAX) - FREE_READS * changes.length);
     }
   }
 
