@@ -11,7 +11,8 @@ import { encodeValue, setRegister } from '../../crdts/types/register.ts';
 import { decodeFrame, encodeMessage } from '../../src/protocol/codec.ts';
 import type { ReplicaOptions } from '../../src/replica/contract.ts';
 import { roleInNodeWith } from '../../src/replica/roles.ts';
-import type { Rule } from '../../src/replica/rules/rule.ts';
+import { READS_MAX } from '../../src/replica/rules/reader.ts';
+import type { ReadingRule, Rule } from '../../src/replica/rules/rule.ts';
 import { diff, patch } from '../../src/sync/upload/diff.ts';
 import { type Batch, BatchWriter, readBatches } from '../../src/sync/upload/format.ts';
 import { encodeClock } from '../../src/sync/wire-clock.ts';
@@ -103,7 +104,81 @@ test('a member that judges gets at most 500 keystrokes before it has acknowledge
   expect(seen).toHaveLength(1_200);
 });
 
+describe('a rule that scans its space', () => {
+  const [ROWS, WRITES] = [10_000, 50];
+
+  /** `reads.most` is the greatest number of records that the rule has read at one time of the clock. */
+  function scanning(options: Partial<ReplicaOptions> = {}) {
+    const world = new World();
+    const reads = { atMs: 0, count: 0, most: 0 };
+    const rule: ReadingRule = ({ key }, reader) => {
+      if (reads.atMs !== world.monoMs) Object.assign(reads, { atMs: world.monoMs, count: 0 });
+      // These reads are quicker than a scan, and count the same.
+      const count = key.startsWith('k') ? ROWS : 0;
+      reader.countReads(count);
+      reads.most = Math.max(reads.most, (reads.count += count));
+      return true;
+    };
+    const member = world.node('member', { makeRole: roleInNodeWith([rule]) });
+    const leaf = world.node('leaf', { role: 'leaf', ...options });
+    const write = (): void => {
+      for (let at = 0; at < WRITES; at++) leaf.data.register(`k${at}`).set(at);
+    };
+    return { world, member, leaf, reads, write, held: () => [...member.data.keys('k')].length };
+  }
+
+  test.each([
+    ['an upload', {}],
+    ['a round', { historyBytes: 0 }],
+  ])('gets a bounded number of reads at a time from %s, and every batch arrives', (_, options) => {
+    const { world, member, leaf, reads, write, held } = scanning(options);
+    const other = world.node('other', { role: 'leaf' });
+    write();
+    for (const each of [leaf, other]) world.connect(each, member);
+    world.run(500);
+    other.data.register('k of another').set(1);
+    world.settle();
+    expect(member.data.register('k of another').get()).toBe(1);
+    expect(held()).toBeLessThan(WRITES);
+    world.run(30_000);
+    expect(held()).toBe(WRITES + 1);
+    expect(reads.most).toBeLessThanOrEqual(READS_MAX + ROWS);
+    expect([member.count('rules: refused'), leaf.count('upload: stalled')]).toEqual([0, 0]);
+  });
+
+  test('gets a bounded number of reads for deletes whose tombstones are gone. The rest are refused', () => {
+    const { world, member, leaf, reads, held } = scanning();
+    for (let at = 0; at < WRITES; at++) member.data.register(`k${at}`).set(at);
+    const link = world.connect(leaf, member);
+    world.run(1_000);
+    world.cut(link);
+    for (let at = 0; at < WRITES; at++) leaf.data.register(`k${at}`).delete();
+    const { engine } = leaf.replica;
+    for (const { actor, n } of engine.tombstones(WRITES)) engine.dropTombstone(actor, n);
+    world.connect(leaf, member);
+    world.run(30_000);
+    expect(reads.most).toBeLessThanOrEqual(READS_MAX + ROWS);
+    expect(held()).toBe(WRITES - 21);
+    expect([[...leaf.data.keys('k')].length, member.count('rules: refused')]).toEqual([held(), held()]);
+  });
+});
+
 describe('the history', () => {
+  test('is erased at the next connection, if the last run ended before its sweep', () => {
+    const { world, member, leaf } = offline(() => true);
+    type(leaf, 5);
+    const link = world.connect(leaf, member);
+    // The acknowledgement is lost.
+    world.tap = ({ from, bytes }) => (from === 'member' && member.data.key('note').has() ? null : bytes);
+    world.run(100);
+    world.cut(link);
+    world.tap = ({ bytes }) => bytes;
+    expect(historyBytesOf(leaf)).toBeGreaterThan(0);
+    world.connect(leaf, member);
+    world.settle();
+    expect(historyBytesOf(leaf)).toBe(0);
+  });
+
   test('survives a restart, and is erased once the member has it', () => {
     const { world, member, leaf, seen, upload } = offline(() => true);
     const texts = type(leaf, 5);

@@ -186,7 +186,8 @@ export class History {
   /** Forgets the events that all connected members have. */
   sweep(): void {
     const { runs } = this;
-    const links = [...this.#core.memberLinks].filter(({ isReady }) => isReady);
+    // With equal clocks, the leaf has caught up before the member's `ask` makes the link ready.
+    const links = [...this.#core.memberLinks].filter(({ state }) => state === 'ready');
     let first = runs.end;
     for (const { peer } of links) {
       const lacking = runs.firstLacking(peer, this.#start);
