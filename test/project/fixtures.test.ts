@@ -10,6 +10,7 @@ import { unpack } from 'msgpackr';
 import { toByteString } from '../../crdts/bytes.ts';
 import { actorFrom } from '../../crdts/dot.ts';
 import { Replica as Changing } from '../../crdts/replica.ts';
+import { encodeValue } from '../../crdts/types/register.ts';
 import { readPacket } from '../../src/discovery/dns-sd.ts';
 import { Responder } from '../../src/transport/noise.ts';
 import { verifyToken } from '../../src/auth/issuer.ts';
@@ -21,6 +22,9 @@ import type { Message } from '../../src/protocol/messages.ts';
 import { decodeSession } from '../../src/quorum/session.ts';
 import type { ReplicaOptions } from '../../src/replica/contract.ts';
 import { decodePosition } from '../../src/replica/feed.ts';
+import { roleInNodeWith } from '../../src/replica/roles.ts';
+import type { Rule } from '../../src/replica/rules/rule.ts';
+import { refusalsIn, stateIn } from '../../src/replica/stored-refusals.ts';
 import { KEY_SPACES } from '../../src/sync/key-spaces.ts';
 import { openReadOnly } from '../../src/store/read-only.ts';
 import { restore } from '../../src/backup/restore.ts';
@@ -60,11 +64,13 @@ const NEWER: { readonly messages: readonly Message['type'][]; readonly keySpaces
 
 const optionsOf = (opened: Opened): Partial<ReplicaOptions> => ({ ...opened, random: () => 0.5 });
 
+type Stored = Pick<StoreFixture, 'opened' | 'entries'>;
+
 /** A node of the code of now on a store of then. */
-function nodeOn(world: World, { opened, entries }: StoreFixture): WireNode {
+function nodeOn(world: World, { opened, entries }: Stored, options: Partial<ReplicaOptions> = {}): WireNode {
   const store = new StrictStore();
   load(store, entries);
-  return world.node(opened.name, { ...optionsOf(opened), store });
+  return world.node(opened.name, { ...optionsOf(opened), ...options, store });
 }
 
 function worldAt(atMs: number): World {
@@ -276,6 +282,55 @@ describe.each(RELEASES)('what version $version has written', (release) => {
 
 test('[BACKUP] the first format of spaces is read, from a store and from its backups', async () => {
   await expectSpaces(JSON.parse(readFileSync(`${FIXTURES}/spaces.json`, 'utf8')) as SpacesFixture);
+});
+
+/**
+ * A leaf has stored one refusal, of `title`. It wrote `shared` concurrently with the member. It then wrote five batches
+ * offline, with a restart after the second. The third and the fourth also add 1 to `total`.
+ */
+describe("the first format of a leaf's history and refusals", () => {
+  const fixture = JSON.parse(readFileSync(`${FIXTURES}/unsent.json`, 'utf8')) as {
+    atMs: number;
+    leaf: Stored;
+    member: Stored;
+  };
+  const TEXT = 'A text that is long enough to be stored as a difference';
+  const kindsIn = ({ store }: WireNode): string =>
+    Array.from(store.range('h\0\0', 'h\0\x01'), ([key]) => key[3]).join('');
+
+  test('[STORAGE] is read', () => {
+    const leaf = nodeOn(worldAt(fixture.atMs), fixture.leaf);
+    expect(kindsIn(leaf)).toBe('aooooopqrs');
+    expect(findingsIn(leaf.store)).toEqual([]);
+    const refusals = [...refusalsIn(leaf.store)];
+    expect(refusals).toMatchObject([
+      { key: 'title', type: 'register', reason: 'Not that.', atMs: 1_800_000_001_000, batchSize: 1, isDropped: false },
+    ]);
+    expect(refusals.map(({ value }) => hex(value))).toEqual([hex(encodeValue('bad'))]);
+    expect(stateIn(leaf.store)).toMatchObject({
+      version: 1,
+      bytes: 109,
+      time: 1_800_000_001_000_000,
+      runs: [{ from: 3, to: 3 }],
+    });
+  });
+
+  test('[STORAGE] is uploaded batch by batch', () => {
+    const world = worldAt(fixture.atMs);
+    const seen: unknown[] = [];
+    const rule: Rule = ({ newValue }) => seen.push(newValue) > 0 && newValue !== 'bad';
+    const member = nodeOn(world, fixture.member, { makeRole: roleInNodeWith([rule]) });
+    const leaf = nodeOn(world, fixture.leaf);
+    world.connect(leaf, member);
+    world.run(5_000);
+    expect(seen).toEqual(['mine', TEXT, `${TEXT}.`, `${TEXT}..`, 1, 'bad', 'bad']);
+    for (const { data } of [leaf, member]) {
+      expect(data.register('shared').conflicts()).toEqual(['theirs', 'mine']);
+      expect([data.register('note').get(), data.counter('total').get()]).toEqual([`${TEXT}..`, 1]);
+    }
+    expect(Array.from(refusalsIn(leaf.store), ({ key }) => key)).toEqual(['title', 'note', 'total', 'shared']);
+    expect(kindsIn(leaf)).not.toMatch(/[op]/);
+  });
 });
 
 describe('the folders of released versions', () => {
