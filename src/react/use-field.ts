@@ -2,7 +2,7 @@
 import { useMemo } from 'react';
 import type { Column } from '../collections/definition.ts';
 import { type Collection, collection, type Definition, type Editable, type Fields } from '../collections/index.ts';
-import { readingOf } from '../collections/validation.ts';
+import { isValid, readingOf } from '../collections/validation.ts';
 import { Draft } from './draft.ts';
 import { useStore } from './provider.ts';
 import { useLive } from './use-live.ts';
@@ -38,6 +38,15 @@ interface Control {
 
 const hasDefault = (column: Column): boolean => readingOf(column, undefined)?.output !== undefined;
 
+/** A validator does not tell its type, so a field without a value is tried with a few numbers. */
+function wantsNumber(column: Column, text: string): boolean {
+  if (isValid(column, text)) return false;
+  return [Number(text), 0, 1, 100, Number.MAX_SAFE_INTEGER].some((number) => {
+    const reading = readingOf(column, number);
+    return reading !== undefined && typeof reading.output !== 'string';
+  });
+}
+
 /**
  * Returns the state of an input for one field. Each valid change is written at once. The input keeps what was typed
  * while that is invalid or while the schema normalises it. Another `id` starts without a draft. Throws `InvalidOption`.
@@ -58,13 +67,16 @@ export function useField<F extends Fields, Name extends keyof F & string>(
     const { value, text, issue } = shown;
     const onChange = ({ target }: { readonly target: Control }): void => {
       if (target.type === 'checkbox') return draft.set(target.checked);
-      const isNumber = target.type === 'number' || typeof rows.editable(id, name).get() === 'number';
+      const column = rows.definition.columns.get(name) as Column;
+      const isNumber =
+        target.type === 'number' ||
+        typeof rows.editable(id, name).get() === 'number' ||
+        wantsNumber(column, target.value);
       if (!isNumber) return draft.set(target.value, target.value);
       const number = target.value.trim() === '' ? undefined : Number(target.value);
       // Writing undefined would store the default, which an empty input does not show.
       const isBad =
-        target.validity?.badInput === true ||
-        (number === undefined ? hasDefault(rows.definition.columns.get(name) as Column) : !Number.isFinite(number));
+        target.validity?.badInput === true || (number === undefined ? hasDefault(column) : !Number.isFinite(number));
       draft.set(number, target.value, isBad ? 'expected a number' : undefined);
     };
     return {

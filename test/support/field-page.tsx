@@ -19,6 +19,8 @@ const tasks = defineCollection('tasks', {
   urgent: z.boolean().optional(),
   amount: z.number().default(5),
   limit: z.number().optional(),
+  age: z.number().min(18, 'Too young.').optional(),
+  zip: z.string().min(5, 'Too short.').optional(),
 });
 
 const TYPES: Record<string, string> = { done: 'checkbox', urgent: 'checkbox', amount: 'number', limit: 'number' };

@@ -145,6 +145,24 @@ describe.skipIf(command === undefined)('an input bound with useField', () => {
     await stores('amount', 500);
   });
 
+  test('a text input takes the type of its field, also while the field has no value', async () => {
+    const { page, node, shows, stores } = await start();
+    for (const age of [20, 30]) {
+      await page.fill('#age', '2');
+      await shows('age', '2', 'Too young.');
+      await page.fill('#age', '');
+      await shows('age', '');
+      await page.fill('#age', String(age));
+      await stores('age', age);
+      await page.fill('#age', '');
+      await eventually(() => expect(node.map('tasks/a').get('age')).toBeUndefined());
+    }
+    await page.fill('#zip', '123');
+    await shows('zip', '123', 'Too short.');
+    await page.fill('#zip', '12345');
+    await stores('zip', '12345');
+  });
+
   test('follows an undo at once, and a remote change when the user pauses', async () => {
     const { page, type, shows, stores, pause, setRemotely } = await start();
     await type('trimmed', ' it');
