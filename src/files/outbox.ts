@@ -5,7 +5,8 @@
  *                    └────────────┴──▶ deleted ──▶ (removed once a member knows)
  *
  * An entry is `storing` while its blocks are written, and no tab shows it. One transaction then makes it `waiting` and
- * removes the earlier uploads to its key. It is `committed` from the member's answer until the description has arrived.
+ * replaces the earlier uploads to its key, whose contents move to the cache.
+ * It is `committed` from the member's answer until the description has arrived.
  * A `deleted` entry remains because a member may have committed the file without this page knowing.
  * An undo adds a `waiting` entry for an earlier file, with whatever blocks the cache has of it (restorer.ts).
  *
