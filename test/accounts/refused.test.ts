@@ -9,7 +9,7 @@ import { collection, counter, defineCollection, set, storedAs } from '../../src/
 import { generateKey, type OpenOptions, type Rule, type Store } from '../../src/index.ts';
 import { hostOf } from '../../src/live/source.ts';
 import { refusalsOf } from '../../src/store/refusals.ts';
-import { startDeadEnd, startRelay } from '../support/refusal-relay.ts';
+import { startDeadEnd, startValve } from '../support/valve.ts';
 import { openCluster } from '../support/spaces.ts';
 import { afterEachTidy, later, openStore, temporaryDir, until } from '../support/stores.ts';
 
@@ -146,12 +146,12 @@ test('more refusals than members hold, a wide batch and the largest value all co
 
 test('a write is not saved while its notice is on its way, also after a restart', async () => {
   const member = await openMember(({ newValue }) => newValue !== 'bad');
-  const [relay, dir] = [await startRelay(member), temporaryDir()];
-  let leaf = await openLeaf(relay.url, { dir });
+  const [valve, dir] = [await startValve(member), temporaryDir()];
+  let leaf = await openLeaf(valve.url, { dir });
   await leaf.register('a').set('good');
   await leaf.synced();
   let isAnnounced = false;
-  relay.holdFrom((message) => (isAnnounced ||= message?.type === 'refusal') && message?.type === 'records');
+  valve.holdFrom((message) => (isAnnounced ||= message?.type === 'refusal') && message?.type === 'records');
   const write = await leaf.register('a').set('bad');
   const seen: number[] = [];
   leaf.synced().then(
@@ -164,14 +164,14 @@ test('a write is not saved while its notice is on its way, also after a restart'
   await expect(leaf.destroy()).rejects.toMatchObject({ code: 'WritesUnsent' });
   await leaf.close();
 
-  relay.release();
-  relay.holdFrom((message) => message?.type === 'records');
-  leaf = await openStore({ dir, role: 'leaf', join: [relay.url] });
-  await until(() => relay.isHolding && leaf.isReady);
+  valve.open();
+  valve.holdFrom((message) => message?.type === 'records');
+  leaf = await openStore({ dir, role: 'leaf', join: [valve.url] });
+  await until(() => valve.isHolding && leaf.isReady);
   expect(leaf.status().leaf?.onlyHere).toBe(1);
   let told = 0;
   later(refusedWrites(leaf).subscribe(({ length }) => (told = length)));
-  relay.release();
+  valve.open();
   await leaf.synced();
   expect([told, leaf.register('a').get()]).toEqual([1, 'good']);
   await until(() => leaf.status().leaf?.onlyHere === 0);
@@ -179,8 +179,8 @@ test('a write is not saved while its notice is on its way, also after a restart'
 
 test('notices in the earlier format are listed once, and say what they lack', async () => {
   const member = await openMember(() => 'No.');
-  const [relay, dir] = [await startRelay(member, { isOldLeaf: true }), temporaryDir()];
-  const leaf = await openLeaf(relay.url, { dir });
+  const [valve, dir] = [await startValve(member, { isOldLeaf: true }), temporaryDir()];
+  const leaf = await openLeaf(valve.url, { dir });
   void collection(leaf, todos).insert({ id: 'a', title: 'Tea' });
   void leaf.batch(() => {
     for (let n = 0; n < 25; n++) void leaf.register(`wide/${n}`).set(n === 0 ? 'x'.repeat(10_000) : n);

@@ -11,7 +11,7 @@ import * as automerge from '../../src/documents/automerge.ts';
 import * as yjs from '../../src/documents/yjs.ts';
 import { generateKey, type OpenOptions, type Store } from '../../src/index.ts';
 import { fakeLocalStorage } from '../support/local-storage.ts';
-import { startDeadEnd } from '../support/refusal-relay.ts';
+import { startDeadEnd } from '../support/valve.ts';
 import { openCluster } from '../support/spaces.ts';
 import { afterEachTidy, codeOf, later, openStore, temporaryDir, until } from '../support/stores.ts';
 

@@ -1,13 +1,12 @@
 /** When `StoreProvider` opens and closes its store, in Chromium under Strict Mode. `REACT_DIR` names a project with another React. */
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
-import { build } from 'esbuild';
-import type { BrowserContext } from 'playwright-core';
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { findBrowser, Profile, serveSite, type Site } from '../../support/browser.ts';
+import { describe, expect, test } from 'vitest';
+import { findBrowser } from '../../support/browser.ts';
 import { eventually } from '../../support/eventually.ts';
 import { repository } from '../../support/package.ts';
-import { afterEachTidy, later } from '../../support/stores.ts';
+import { reactSite } from '../../support/react-site.ts';
+import { afterEachTidy } from '../../support/stores.ts';
 import type { App, Scene } from '../../support/suspense-page.tsx';
 
 afterEachTidy();
@@ -20,38 +19,12 @@ const modules = join(process.env['REACT_DIR'] ?? repository, 'node_modules');
 const hasActivity = 'Activity' in createRequire(import.meta.url)(join(modules, 'react'));
 
 describe.skipIf(command === undefined)('StoreProvider', () => {
-  let profile: Profile;
-  let browser: BrowserContext;
-  let site: Site;
+  const alias = { react: join(modules, 'react'), 'react-dom': join(modules, 'react-dom') };
+  const site = reactSite('test/support/suspense-page.tsx', { alias });
   let pageCount = 0;
-  beforeAll(async () => {
-    const { outputFiles } = await build({
-      absWorkingDir: repository,
-      entryPoints: ['test/support/suspense-page.tsx'],
-      alias: { react: join(modules, 'react'), 'react-dom': join(modules, 'react-dom') },
-      bundle: true,
-      write: false,
-      format: 'esm',
-      logLevel: 'error',
-    });
-    site = await serveSite(undefined, outputFiles[0]?.text);
-    browser = await (profile = new Profile(command as string)).start();
-  });
-  afterAll(async () => {
-    site.close();
-    await profile.end();
-  });
 
   async function start(first: Scene | null) {
-    const page = await browser.newPage();
-    const errors: string[] = [];
-    page.on('pageerror', (error) => errors.push(String(error)));
-    page.on('console', (message) => message.type() === 'error' && errors.push(message.text()));
-    later(async () => {
-      await page.close();
-      expect(errors.filter((text) => !/data:,|broken page|The above error|Option name/.test(text))).toEqual([]);
-    });
-    await page.goto(`${site.origin}/?store${pageCount++}`);
+    const page = await site.newPage(/broken page|The above error|Option name/, `/?store${pageCount++}`);
     const show = (scene: Scene | null) => page.evaluate((given) => app.show(given), scene);
     const release = (gate: string) => page.evaluate((name) => app.release(name), gate);
     /** Waits for the visible text, and for all opens and closes so far. */

@@ -1,19 +1,19 @@
 /** `hearsay/react` in Chromium, with React's development build and Strict Mode, with and without the React Compiler. */
 import { readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
-import { build, type Plugin } from 'esbuild';
-import type { BrowserContext, Page } from 'playwright-core';
+import type { Plugin } from 'esbuild';
+import type { Page } from 'playwright-core';
 import { createElement } from 'react';
 import { renderToString } from 'react-dom/server';
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import { collection } from '../../../src/collections/index.ts';
 import { generateKey, type Store } from '../../../src/index.ts';
 import { StoreProvider, type StoreProviderProps } from '../../../src/react/index.ts';
-import { findBrowser, Profile, serveSite, type Site } from '../../support/browser.ts';
+import { findBrowser } from '../../support/browser.ts';
 import { eventually } from '../../support/eventually.ts';
-import { repository } from '../../support/package.ts';
 import { Summary, tasks } from '../../support/react-app.tsx';
 import type { App } from '../../support/react-page.tsx';
+import { reactSite } from '../../support/react-site.ts';
 import { afterEachTidy, later, openStore } from '../../support/stores.ts';
 
 afterEachTidy();
@@ -56,49 +56,13 @@ const shows = (page: Page, text: string, selector = 'main'): Promise<void> =>
 const rendersOf = (page: Page): Promise<string[]> => page.evaluate(() => app.renders.splice(0));
 
 const command = findBrowser();
-let profile: Profile | undefined;
-let browser: BrowserContext;
-beforeAll(async () => {
-  if (command !== undefined) browser = await (profile = new Profile(command)).start();
-});
-afterAll(() => profile?.end());
 
 describe.skipIf(command === undefined).each([
   ['plain', []],
   ['compiled', [reactCompiler]],
 ])('%s components', (_, plugins) => {
-  let site: Site;
+  const site = reactSite('test/support/react-page.tsx', { plugins });
   let storeCount = 0;
-  beforeAll(async () => {
-    const { outputFiles } = await build({
-      absWorkingDir: repository,
-      entryPoints: ['test/support/react-page.tsx'],
-      bundle: true,
-      write: false,
-      format: 'esm',
-      target: 'es2022',
-      logLevel: 'warning',
-      plugins,
-    });
-    site = await serveSite(undefined, outputFiles[0]?.text);
-  });
-  afterAll(() => site.close());
-
-  /** The test fails if the page logs an error, which is how React reports a loop or a hydration mismatch. */
-  async function newPage(expected?: RegExp): Promise<Page> {
-    const page = await browser.newPage();
-    const errors: string[] = [];
-    page.on('pageerror', (error) => errors.push(String(error)));
-    page.on('console', (message) => message.type() === 'error' && errors.push(message.text()));
-    later(async () => {
-      await page.close();
-      expect(
-        errors.filter((text) => !/data:,|^WebSocket connection/.test(text) && expected?.test(text) !== true),
-      ).toEqual([]);
-    });
-    await page.goto(site.origin);
-    return page;
-  }
 
   /** Starts a node with `count` rows. The first tab leads, and later ones follow. */
   async function start(count: number) {
@@ -115,7 +79,7 @@ describe.skipIf(command === undefined).each([
     const token = await node.createToken({ name: 'page', mode: 'write' });
     const options = { name: `store ${storeCount++}`, join: [`http://127.0.0.1:${node.port}`], token };
     const newTab = async (): Promise<Page> => {
-      const page = await newPage();
+      const page = await site.newPage();
       await page.evaluate(async (given) => (await app.open(given)).synced(), options);
       return page;
     };
@@ -152,7 +116,7 @@ describe.skipIf(command === undefined).each([
     const options = { name: `store ${storeCount++}`, join: [`http://127.0.0.1:${node.port}`], token };
     const show = (page: Page, spaces: string[]): Promise<void> =>
       page.evaluate(([names, rest]) => app.showSpaces(names, rest), [spaces, options] as const);
-    const [leader, follower] = [await newPage(), await newPage()];
+    const [leader, follower] = [await site.newPage(), await site.newPage()];
     await show(leader, ['a', 'b']);
     await shows(leader, '[a connected 0][b connected 0]');
     await show(follower, ['a']);
@@ -250,7 +214,7 @@ describe.skipIf(command === undefined).each([
   });
 
   test('an inline function opens one store, which closes with the provider, and a failure reaches the boundary', async () => {
-    const page = await newPage(/InvalidOption|NotInBrowser|Not available in a browser/);
+    const page = await site.newPage(/InvalidOption|NotInBrowser|Not available in a browser/);
     const show = () => page.evaluate(() => app.show(() => app.open({ name: 'owned' }), 'sync'));
     expect(await show()).toBe('opening');
     await shows(page, 'in sync');
