@@ -51,6 +51,9 @@ export const partsAt = (path: Path): Path[] | null =>
     ? partPaths(path.slice(0, -8), Number.parseInt(path.slice(-3), 16))
     : null;
 
+/** Returns the checksum of the batch that the notice at `path` is a part of. */
+export const crcAt = (path: Path): number => Number.parseInt(path.slice(-16, -8), 16);
+
 /** The value of a notice. */
 export interface Notice {
   readonly key: string;

@@ -1,10 +1,11 @@
 /** The limits on refused writes: on members, where users share them, and on the device. */
 import { expect, test } from 'vitest';
+import { fromByteString, toByteString } from '../../crdts/bytes.ts';
 import { actorFrom } from '../../crdts/dot.ts';
 import { type Edit, Engine } from '../../crdts/engine.ts';
 import { MemoryStore } from '../../crdts/memory.ts';
 import { endOfPrefix, keyPrefix, type Path, typed } from '../../crdts/path.ts';
-import { encodeValue } from '../../crdts/types/register.ts';
+import { encodeValue, overwrite } from '../../crdts/types/register.ts';
 import { noticesOf, type RefusedBatch } from '../../src/cluster/notices.ts';
 import { refusedAt } from '../../src/replica/notice-reading.ts';
 import { RefusalInbox } from '../../src/replica/refusal-inbox.ts';
@@ -128,4 +129,34 @@ test('corruption on the device is reported, and costs no other refusal', () => {
   expect(Array.from(refusalsIn(store), ({ isDropped }) => isDropped)).toEqual([false, false, true]);
   inbox.change(ids.slice(2), []);
   expect([corruptCount(), Array.from(refusalsIn(store), ({ id }) => id)]).toEqual([0, ids.slice(0, 2)]);
+});
+
+const DAMAGE: Record<string, (body: Uint8Array) => Uint8Array> = {
+  'cannot be decoded': (body) => body.slice(0, -1),
+  'is another kind of value': () => encodeValue(7),
+  'has a changed batch': (body) => fromByteString(toByteString(body).replaceAll('key 1', 'kez 1')),
+};
+
+test.each([
+  ...Object.keys(DAMAGE).map((name) => [name, true] as const),
+  ['cannot be decoded', false] as const,
+  ['is another kind of value', false] as const,
+])('a notice that %s counts as a refusal without content; whole batches: %s', (name, isNew) => {
+  const member = new Member(100);
+  const { engine } = member;
+  for (let n = 0; n < 2; n++) member.refuse(0, 'ann', isNew);
+  for (const [path, { entries }] of [...engine.rows(noticesOf(nodeOf(0)), endOfPrefix(noticesOf(nodeOf(0))))].slice(
+    0,
+    1,
+  ))
+    for (const { body, time } of entries) engine.apply(overwrite(path, DAMAGE[name]?.(body) ?? body, 0), time);
+
+  new RefusalInbox({ engine, batch: () => 0 }).open();
+  expect(Array.from(refusalsIn(engine.store), ({ isDropped }) => isDropped)).toEqual([true, false]);
+
+  member.restart().sweep();
+  expect(member.batchesFor(0)).toHaveLength(2);
+  member.wallMs += 2 * NOTE_MS;
+  member.notices.sweep();
+  expect(member.batchesFor(0)).toMatchObject([{ batchCount: isNew ? 2 : 1 }]);
 });

@@ -25,7 +25,6 @@ import type { Grant } from '../../cluster/grants.ts';
 import {
   digits,
   encodeBatch,
-  idAt,
   idOf,
   leafOf,
   NOTICES,
@@ -38,7 +37,7 @@ import {
   summaryOf,
 } from '../../cluster/notices.ts';
 import type { Link } from '../../sync/link.ts';
-import { BATCH_NOTICES_MAX, batchOfOne, noticeAt, refusedAt } from '../notice-reading.ts';
+import { BATCH_NOTICES_MAX, noticeAt, noticeIn, outlineOf, refusedAt } from '../notice-reading.ts';
 import { NOTE_MS, type Write } from './notes.ts';
 import { type Change, type Refusal, writesOf } from './rule.ts';
 
@@ -221,7 +220,7 @@ export class Notices {
       const notice = noticeAt(engine, each);
       if (notice === undefined) return [];
       // Another member's parts may not all have arrived.
-      return refusedAt(engine, each) ?? { ...batchOfOne(idAt(each), notice), missingCount: notice.batchSize - 1 };
+      return refusedAt(engine, each) ?? outlineOf(each, notice);
     });
     for (const each of paths) this.#remove(each);
     if (batches.length > 0) this.#put(node, summaryOf(batches));
@@ -251,7 +250,7 @@ export class Notices {
     if (entry === undefined) mailbox.notices.delete(path);
     else {
       const { actor, n, time, body } = entry;
-      const user = (decodeValue(body) as StoredNotice | null)?.user;
+      const { user } = noticeIn(body);
       const bytes = Math.max(body.length, NOTICE_BYTES_MIN);
       const isSummary = user === undefined && partsAt(path) !== null;
       const claim = isSummary ? null : this.#room.claim(user ?? node, () => this.#drop(path));
