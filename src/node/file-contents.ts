@@ -292,7 +292,9 @@ export class FileContents {
       return this.#keep(id, asker);
     }
     this.#allowance.committed(counted);
-    await this.#node.write(copies.map((copy) => setRegister(keptPath(copy), Date.now() + KEEP_MS, 0)));
+    // The record expires, because the owner may be removing the copy at this moment and would leave it behind.
+    const untilMs = Date.now() + KEEP_MS;
+    await this.#node.write(copies.map((copy) => setRegister(keptPath(copy), untilMs, untilMs)));
     return true;
   }
 

@@ -5,7 +5,7 @@
  *     SYSTEM f <place> <owner>           the header: key, file id, number of chunks, size, state
  *     SYSTEM F <place> <owner> h         the hash list
  *     SYSTEM F <place> <owner> <index>   a chunk
- *     SYSTEM F <place> <owner> k         until when an undo history needs the copy. Any member may write it
+ *     SYSTEM F <place> <owner> k         until when an undo history needs the copy. Any member may write it. It expires
  *
  * `place` is a hash of the key, the file id and the contents' hash. `owner` is the id of the member that received the
  * upload. An upload that moves to another member makes a second *copy*, so two members never write the same contents.
@@ -22,9 +22,10 @@ import { keyPrefix, type Path, SYSTEM, typed } from '../../crdts/path.ts';
 import type { Entry } from '../../crdts/record.ts';
 import { decodeValue, registerValue } from '../../crdts/types/register.ts';
 import { type ContentsId, descriptionIn } from '../protocol/files.ts';
+import { FILE_CONTENTS } from '../replica/expiry.ts';
 
 export const HEADERS: Path = `${SYSTEM}f`;
-const CHUNKS: Path = `${SYSTEM}F`;
+const CHUNKS: Path = FILE_CONTENTS;
 const PLACE_CHARS = 32;
 
 export type Header = {

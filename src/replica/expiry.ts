@@ -16,6 +16,9 @@ import { REVOKED } from '../cluster/revocations.ts';
 import type { Core, Now } from '../sync/core.ts';
 import type { ExpiryTurns } from './expiry-turns.ts';
 
+/** The prefix of the contents of files (src/node/file-records.ts). Only the record that keeps a copy expires. */
+export const FILE_CONTENTS: Path = `${SYSTEM}F`;
+
 const RECORDS_A_SWEEP = 500;
 
 export interface ExpiryParts {
@@ -56,10 +59,11 @@ export class Expiry {
     return page.map(({ path }) => path);
   }
 
-  /** Whether this node removes the record. Operation records and revocations are the system records that expire. */
+  /** Whether this node removes the record. Of the system records, it removes only these three kinds. */
   #isMine(path: Path): boolean {
     if (path.startsWith(OPERATIONS)) return true;
-    return this.#parts.turns !== null && (!path.startsWith(SYSTEM) || path.startsWith(REVOKED));
+    if (this.#parts.turns === null) return false;
+    return !path.startsWith(SYSTEM) || path.startsWith(REVOKED) || path.startsWith(FILE_CONTENTS);
   }
 
   /**
