@@ -17,6 +17,7 @@
  */
 import { Clock, clockOf, type DotSet } from '../../../crdts/clock.ts';
 import type { Dot } from '../../../crdts/dot.ts';
+import { isCorruptionError } from '../../../crdts/engine.ts';
 import { nameAt, type Path, SYSTEM } from '../../../crdts/path.ts';
 import { type Entry, join, ofKind, type SentRecord } from '../../../crdts/record.ts';
 import { chainBegin } from '../../../crdts/types/counter.ts';
@@ -341,7 +342,15 @@ export class LinkGate implements Gate {
       return after !== seen;
     });
     const changed = this.#followed([...changes.values()], batch);
-    const refusal = this.#refusalOf(changed, way);
+    let refusal: Refusal | null;
+    try {
+      refusal = this.#refusalOf(changed, way);
+    } catch (error) {
+      if (!isCorruptionError(error)) throw error;
+      // The consistency guard repairs the record, and the leaf sends the batch again.
+      this.#core.count('rules: postponed');
+      return false;
+    }
     const isEarly =
       refusal !== null &&
       (way === 'held' || way === 'dead' || way === 'unread') &&

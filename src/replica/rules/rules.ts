@@ -7,8 +7,9 @@
  * A member without rules has this component too. It enforces quotas, and completes the corrections of other members.
  */
 import { Clock, clockOf } from '../../../crdts/clock.ts';
+import { readStored, unlessCorrupt } from '../../../crdts/corruption.ts';
 import type { Actor, Dot } from '../../../crdts/dot.ts';
-import type { Edit } from '../../../crdts/engine.ts';
+import { type Edit, isCorruptionError } from '../../../crdts/engine.ts';
 import { HearsayError } from '../../../crdts/error.ts';
 import { nameAt, type Path, SYSTEM } from '../../../crdts/path.ts';
 import { type Entry, ofKind, type Row } from '../../../crdts/record.ts';
@@ -148,7 +149,7 @@ export class Rules {
     return this.#isJudging;
   }
 
-  /** Returns null if the whole batch is allowed. `leaf` is the id of the node that sends it. */
+  /** Returns null if the whole batch is allowed. `leaf` is the id of the node that sends it. Throws `RecordDamaged`. */
   judge(changes: readonly Change[], token: Grant | null, leaf?: string): Refusal | null {
     return (
       (this.#rules.length === 0 ? null : this.#askRules(changes, token, leaf)) ??
@@ -180,12 +181,17 @@ export class Rules {
     try {
       for (const question of this.#questionsOf({ token, space: this.#core.space?.name, changes, reader, isOwn })) {
         ({ path } = question);
-        const reason = reasonIn(question.ask());
+        const reason = unlessCorrupt(() => reasonIn(question.ask()));
         if (reason !== null) return { path, key: nameAt(path, 0), reason };
       }
       return null;
     } catch (error) {
       const key = nameAt(path, 0);
+      // The fault is this member's, so the write must not be refused for it.
+      if (isCorruptionError(error)) {
+        this.#core.log('warn', 'a write rule read a corrupt record; the write waits for its repair', { key });
+        throw error;
+      }
       const reason = error instanceof Error ? (error.stack ?? error.message) : typeof error === 'string' ? error : '';
       this.#core.count('rules: failed');
       this.#core.log('error', 'a write rule failed; the write is refused', { key, reason });
@@ -201,7 +207,7 @@ export class Rules {
     const { token, space, changes, reader } = batch;
     const perRecord = this.#rules.filter((rule) => typeof rule === 'function');
     for (const change of perRecord.length === 0 ? [] : changes) {
-      for (const each of writesOf(change, token, reader.records.nowMs())) {
+      for (const each of readStored(change.path, () => writesOf(change, token, reader.records.nowMs()))) {
         const write = space === undefined ? each : { ...each, space };
         for (const rule of perRecord) yield { path: change.path, ask: () => rule(write, reader) };
       }

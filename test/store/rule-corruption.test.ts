@@ -1,0 +1,67 @@
+/** A member's own corruption is no reason to refuse a write. */
+import { expect, test } from 'vitest';
+import { keyPrefix, typed } from '../../crdts/path.ts';
+import { issueToken } from '../../src/auth/issuer.ts';
+import { Client } from '../../src/client/index.ts';
+import { generateKey, type ReadingRule, type Store } from '../../src/index.ts';
+import { hostOf } from '../../src/live/source.ts';
+import { afterEachTidy, codeOf, openStore, QUICK, until } from '../support/stores.ts';
+
+afterEachTidy();
+
+const key = generateKey();
+const token = issueToken(key, { user: 'ann', write: ['a/'] });
+const pace = { ...QUICK, scrubMs: 3_600_000 };
+
+const HANDLERS: Record<string, (error: unknown) => boolean> = {
+  'does not catch it': (error) => {
+    throw error;
+  },
+  'throws another error': () => {
+    throw new Error('No owner.');
+  },
+  'catches it': () => false,
+};
+
+async function setUp(onError: (error: unknown) => boolean) {
+  const errors: unknown[] = [];
+  const validate: ReadingRule = (_, reader) => {
+    try {
+      return reader.register('owner').get() === 'ann';
+    } catch (error) {
+      errors.push(codeOf(error));
+      return onError(error);
+    }
+  };
+  const member = await openStore({ storage: 'memory', key, listen: { port: 0 }, validate, pace });
+  const join = [member.address as string];
+  const other = await openStore({ storage: 'memory', key, join, validate, pace });
+  await member.register('owner').set('ann');
+  await member.synced();
+  await until(() => other.register('owner').get() === 'ann');
+  return { member, join, errors };
+}
+
+const corrupt = (member: Store): void =>
+  hostOf(member).slot?.observed?.engine.store.put(`r\0\0${typed(keyPrefix('owner'), 'register')}`, Uint8Array.of(0xff));
+
+test.each(Object.entries(HANDLERS))(
+  'a rule meets corruption and %s: the write is accepted later',
+  async (_, onError) => {
+    const { member, join, errors } = await setUp(onError);
+    const leaf = await openStore({ storage: 'memory', role: 'leaf', join, token, interests: ['a/'], pace });
+    await leaf.synced();
+    corrupt(member);
+    await leaf.register('a/x').set(1);
+    await leaf.synced();
+    expect(errors).toContain('RecordDamaged');
+    expect([leaf.register('a/x').get(), member.register('a/x').get()]).toEqual([1, 1]);
+  },
+);
+
+test('an HTTP client is told of the corruption, even if the rule would allow the write', async () => {
+  const { member } = await setUp(() => true);
+  corrupt(member);
+  const client = new Client(`http://127.0.0.1:${member.port}`, { token });
+  await expect(client.register('a/x').set(1)).rejects.toMatchObject({ code: 'RecordDamaged' });
+});
