@@ -1,4 +1,4 @@
-/** One mutant for each law of `testApp`. The app of board-app.ts has to notice it, and report that law. */
+/** Mutants for each law of `testApp`. The app of board-app.ts has to notice it, and report that law. */
 import type * as board from './board-app.ts';
 import { bundleMutants, type Patch } from './bundled-mutants.ts';
 
@@ -19,6 +19,13 @@ export const APP_MUTANTS: readonly AppMutant[] = [
     options: {},
     seed: 1,
     patches: [['replica/meeting', 'this.#parts.judges(link)', 'false']],
+  },
+  {
+    law: 'Law1',
+    fault: 'a member stores a batch that its rules refuse',
+    options: { isOnlyVoting: true },
+    seed: 1,
+    patches: [['replica/rules/gate', 'this.#refusalOf(changed, way)', '(this.#refusalOf(changed, way), null)']],
   },
   {
     law: 'Law2',
@@ -47,6 +54,13 @@ export const APP_MUTANTS: readonly AppMutant[] = [
     options: { hasUndo: false },
     seed: 1,
     patches: [['replica/rules/rules', 'this.#notices.add(leaf, changes, refusal, token)', 'null']],
+  },
+  {
+    law: 'Law5',
+    fault: 'a notice has the wrong amount',
+    options: { isOnlyVoting: true, hasUndo: false },
+    seed: 1,
+    patches: [['replica/rules/notices', 'Number(newValue) - Number(oldValue ?? 0)', 'Number(newValue)']],
   },
 ];
 

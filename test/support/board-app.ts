@@ -129,10 +129,14 @@ const attach: AppAction<Current, Editor> = async ({ store, state, random, expect
   const [key, text] = [`files/${random.int(1e6)}`, textOf(random, random.pick([100, 80_000]))];
   await filesOf(store).put(key, new Blob([text]));
   state.files.add(key);
-  expectSaved(`the file ${key}`, async (member) => {
-    const file = await filesOf(member as Store).get(key);
-    return file === undefined ? !state.files.has(key) : (await file.text()) === text;
-  });
+  expectSaved(
+    `the file ${key}`,
+    async (member) => {
+      const file = await filesOf(member as Store).get(key);
+      return file === undefined ? !state.files.has(key) : (await file.text()) === text;
+    },
+    key,
+  );
 };
 
 const detach: AppAction<Current, Editor> = ({ store, state: { files } }) => {

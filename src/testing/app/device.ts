@@ -130,7 +130,7 @@ export class Device {
       undo?.written(batch);
     });
     for (const list of [refusedWrites(store), withheldWrites(store)]) list.subscribe(() => this.work.collect(store));
-    const expectSaved: AppDevice['expectSaved'] = (what, isKept) => this.work.expect(what, isKept);
+    const expectSaved: AppDevice['expectSaved'] = (what, isKept, fileKey) => this.work.expect(what, isKept, fileKey);
     const context = { user, store, collections, random: process.random, expectSaved };
     try {
       return {
@@ -187,9 +187,9 @@ export class Device {
 
   undo(): void {
     try {
-      const { batch, kind } = this.line.process.run(() => (this.#run.undo as UndoCheck).undo());
+      const { batch, kind, fileKeys } = this.line.process.run(() => (this.#run.undo as UndoCheck).undo());
       if (batch !== undefined) this.work.add(batch);
-      if (kind === 'file') this.work.forgetExpected();
+      this.work.forgetFiles(fileKeys);
       this.#parts.note(null, `undos of ${kind} steps`);
     } catch (error) {
       this.#caught(`The undo of ${this.user}`, error);

@@ -7,11 +7,14 @@
  *     refused    the device has heard that a member refused it    undo must pass it
  *     open       anything else                                    undo may revert some of its records, or pass it
  *
- * In every state, an undo writes only the records of one step, and never replaces somebody else's later value.
+ * In every state, an undo writes only the records of one step, and never replaces somebody else's later value. An undo
+ * that changes only files must revert a change of each that is later than every certain step.
  */
 import { type Path, typeOf } from '../../../crdts/path.ts';
 import { counterValue } from '../../../crdts/types/counter.ts';
-import { hostOf } from '../../live/source.ts';
+import { hostOf, sourceOf } from '../../live/source.ts';
+import { type FileChange, UndoFiles } from '../../live/undo-files.ts';
+import { isUnrecorded } from '../../live/unrecorded.ts';
 import { type UndoHistory, undoHistory } from '../../live/undo.ts';
 import type { Store, StoreStatus } from '../../store/store.ts';
 import { violation } from './laws.ts';
@@ -28,6 +31,13 @@ interface Step {
   undo?: Batch | undefined;
 }
 
+interface Undone {
+  readonly batch: Batch | undefined;
+  readonly kind: 'certain' | 'open' | 'file';
+  /** The keys of the files that the undo has changed. */
+  readonly fileKeys: readonly string[];
+}
+
 const changesOf = (batch: Batch | undefined): Write[] =>
   batch?.writes.filter((write) => write.before !== write.after && !isEditedFlag(write) && !isDocument(write.path)) ??
   [];
@@ -42,6 +52,9 @@ export class UndoCheck {
   readonly #history: UndoHistory;
   /** Oldest first. */
   readonly #steps: Step[] = [];
+  readonly #files: UndoFiles;
+  /** The user's changes of files, each with the number of steps before it. */
+  readonly #fileSteps = new Map<FileChange, number>();
   /** The steps and the undos of this history. */
   readonly #own = new Set<Batch>();
   /** Each undo of a certain step. */
@@ -51,6 +64,16 @@ export class UndoCheck {
     this.#store = store;
     this.#ledger = ledger;
     this.#history = undoHistory(store, { groupMs: 0, stepsMax: 100_000, bytesMax: 2 ** 30 });
+    // A member writes a file's description, so the ledger has neither an upload nor the undo of a delete.
+    const source = sourceOf(store);
+    const changed = (change: FileChange): unknown => this.#fileSteps.set(change, this.#steps.length);
+    this.#files = new UndoFiles(source, () => !isUnrecorded(source));
+    this.#files.follow(changed);
+    source.onWrite((touched) => {
+      if (isUnrecorded(source)) return;
+      const records = Array.from(touched, ([path, before]) => ({ path, before, after: hostOf(store).entries(path) }));
+      for (const change of this.#files.changesIn(records, Date.now())) changed(change);
+    });
     // A history drops the steps that the token stops allowing, and data may be evicted and fetched again.
     let rights = rightsIn(store.status());
     store.on('status', (status) => {
@@ -65,21 +88,25 @@ export class UndoCheck {
     this.#steps.push({ batch, changes: changesOf(batch), isOpen: false });
   }
 
-  /** Undoes a step and checks the result. Returns the batch that it wrote, and the kind of the step. */
-  undo(): { readonly batch: Batch | undefined; readonly kind: 'certain' | 'open' | 'file' } {
+  /** Undoes a step and checks the result. */
+  undo(): Undone {
     const steps = this.#steps.filter(({ batch, undo }) => !this.#isKnownRefused(batch) && (undo?.isRefused ?? true));
     const expectations = new Map(steps.map((step) => [step, this.#expectation(step)]));
     const count = this.#ledger.batches.length;
-    const write = this.#history.undo();
-    write?.catch(() => {});
+    const inForce = [...this.#fileSteps].filter(([change]) => this.#isInForce(change));
+    this.#history.undo()?.catch(() => {});
     const batch = this.#ledger.batches[count];
     if (batch !== undefined) this.#own.add(batch);
-    // A member writes a file's description, so the ledger has neither an upload nor the undo of a delete.
-    const { files } = this.#ledger;
-    if (write !== undefined && files.size > 0 && (batch?.writes ?? []).every(({ path }) => files.has(path)))
-      return { batch, kind: 'file' };
+    const reverted = inForce.filter(([change]) => !this.#isInForce(change));
+    const fileKeys = reverted.map(([{ key }]) => key);
     const certain = steps.findLast((step) => expectations.get(step) !== undefined);
     const above = certain === undefined ? steps : steps.slice(steps.indexOf(certain) + 1);
+    if (fileKeys.length > 0 && (batch?.writes ?? []).every(({ key }) => fileKeys.includes(key))) {
+      const start = certain === undefined ? 0 : this.#steps.indexOf(certain) + 1;
+      const stray = fileKeys.find((key) => !reverted.some(([change, at]) => change.key === key && at >= start));
+      if (stray === undefined) return { batch, kind: 'file', fileKeys };
+      throw violation(4, `The undo must revert ${certain?.batch.name}, but it changes the file ${stray}.`);
+    }
     const open = batch && above.findLast((step) => reaches(step, batch));
     if (batch !== undefined && open !== undefined) this.#checkOpen(open, batch);
     else if (certain !== undefined) this.#checkCertain(certain, expectations.get(certain) ?? new Map(), batch);
@@ -88,7 +115,12 @@ export class UndoCheck {
     const target = open ?? certain;
     if (target !== undefined) target.undo = batch;
     for (const passed of above) passed.isOpen = true;
-    return { batch, kind: open === undefined && certain !== undefined ? 'certain' : 'open' };
+    return { batch, kind: open === undefined && certain !== undefined ? 'certain' : 'open', fileKeys };
+  }
+
+  /** Whether the key still holds what the change gave it. Planning a removal has no effects. */
+  #isInForce(change: FileChange): boolean {
+    return this.#files.plan([{ ...change, before: undefined }], []).changes.length > 0;
   }
 
   #checkOpen(step: Step, undo: Batch): void {

@@ -46,17 +46,15 @@ export class Verdicts {
   /** Observes the calls of one member's replica to its rules. It changes none of their results. */
   watch(member: string, rules: Rules, engine: Engine): void {
     const [judge, revert, changed] = [rules.judge.bind(rules), rules.revert.bind(rules), rules.changed.bind(rules)];
-    const allowed = new Set<Write>();
+    /** Whether this member's latest verdict allows the write. */
+    const isAllowed = new Map<Write, boolean>();
     rules.judge = (changes, ...rest) => {
       const writes = this.#writesOf(changes);
       this.#judging(member, writes);
       const refusal = judge(changes, ...rest);
       this.#judged = undefined;
       // A verdict counts only when it is carried out. The member may postpone the batch.
-      for (const write of writes) {
-        if (refusal === null) allowed.add(write);
-        else allowed.delete(write);
-      }
+      for (const write of writes) isAllowed.set(write, refusal === null);
       return refusal;
     };
     rules.revert = (changes, refusal, ...rest) => {
@@ -75,7 +73,9 @@ export class Verdicts {
       if (isFile(path, after.entries)) this.#ledger.files.add(path);
       for (const write of after.entries.flatMap((entry) => this.#ledger.writeOf(entry) ?? [])) {
         // Members store the totals of a refused addition too, with a correction that cancels them.
-        if (write.isStored || (write.isRefused && !allowed.has(write))) continue;
+        if (write.isStored || (write.isRefused && isAllowed.get(write) !== true)) continue;
+        if (isAllowed.get(write) === false)
+          this.#parts.fail(violation(1, `The rules refuse ${write.batch.name}, but ${member} stores it.`));
         if (!write.batch.isStored) this.#decided(write.batch, `${member} accepts ${write.batch.name}`, 'accepted');
         write.isStored = true;
       }

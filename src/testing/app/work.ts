@@ -2,28 +2,33 @@
  * Law 5, for one device. Each durable batch of the user must end up on a member, or in the device's list of refused or
  * withheld writes. That must already be so whenever the status says that nothing is only on the device.
  */
-import { encodeValue } from '../../../crdts/types/register.ts';
+import { documentOf, isMarker } from '../../../crdts/chunk-path.ts';
+import type { Dot } from '../../../crdts/dot.ts';
 import { typeOf } from '../../../crdts/path.ts';
+import { dotOfKey } from '../../../crdts/records.ts';
+import { encodeValue } from '../../../crdts/types/register.ts';
 import type { Value } from '../../../crdts/value.ts';
 import { refusedWrites } from '../../accounts/refused.ts';
 import { withheldWrites } from '../../accounts/withheld.ts';
-import { ORDER } from '../../collections/definition.ts';
+import { dotOfId } from '../../cluster/notices.ts';
+import { WITHHELD } from '../../replica/withholding.ts';
 import type { Space, Store } from '../../store/store.ts';
+import { keyOfId } from '../../store/withheld-items.ts';
 import { violation } from './laws.ts';
-import { type Batch, isEditedFlag, isRowId, type Write } from './ledger.ts';
+import type { Batch, Write } from './ledger.ts';
 import type { IsKept } from './options.ts';
-import { isDocument, nameOf, NOTHING, textOfBody } from './values.ts';
+import { isCounter, isDocument, nameOf, NOTHING, textOfBody } from './values.ts';
 import type { Verdicts } from './verdicts.ts';
 
 interface Item {
   readonly key: string;
-  readonly fields: readonly string[];
   readonly value: Value | undefined;
 }
 
 interface Expectation {
   readonly what: string;
   readonly isKept: IsKept;
+  readonly fileKey: string | undefined;
   /** The status has said since that everything is saved. */
   isConfirmed: boolean;
 }
@@ -33,10 +38,10 @@ export class Work {
   readonly #verdicts: Verdicts;
   /** The user's batches, oldest first. */
   #batches: Batch[] = [];
-  /** Everything that the lists have ever shown. The app may dismiss items. */
-  readonly #items = new Set<Item>();
+  /** Everything that the lists have ever shown, with the dot that its id names. The app may dismiss items. */
+  readonly #items = new Map<Item, Dot>();
   readonly #withheldKeys = new Set<string>();
-  readonly #expectations: Expectation[] = [];
+  #expectations: Expectation[] = [];
 
   constructor(user: string, verdicts: Verdicts) {
     this.#user = user;
@@ -51,20 +56,23 @@ export class Work {
     this.#batches = this.#batches.filter((other) => other !== batch);
   }
 
-  expect(what: string, isKept: IsKept): void {
-    this.#expectations.push({ what, isKept, isConfirmed: false });
+  expect(what: string, isKept: IsKept, fileKey: string | undefined): void {
+    this.#expectations.push({ what, isKept, fileKey, isConfirmed: false });
   }
 
-  /** The user has undone an upload, which may be any of the expected work. */
-  forgetExpected(): void {
-    this.#expectations.length = 0;
+  /** The user has undone changes of these files. */
+  forgetFiles(keys: readonly string[]): void {
+    this.#expectations = this.#expectations.filter(({ fileKey }) => fileKey === undefined || !keys.includes(fileKey));
   }
 
   /** Reads the lists of a running store. */
   collect(store: Store): void {
-    for (const item of refusedWrites(store).get()) this.#items.add(item);
+    for (const item of refusedWrites(store).get()) {
+      const [actor, n] = dotOfId(item.id);
+      this.#items.set(item, { actor, n });
+    }
     for (const item of withheldWrites(store).get()) {
-      this.#items.add(item);
+      this.#items.set(item, dotOfKey(keyOfId(item.id).slice(WITHHELD.length)));
       this.#withheldKeys.add(item.key);
     }
   }
@@ -99,17 +107,41 @@ export class Work {
     );
   }
 
-  /** The lists fold successive writes of a record, so a later value of this device stands for an earlier one. */
+  /** The lists fold successive writes of a record, so the item of a later write of this device may stand for it. */
   #isHandedBack(write: Write): boolean {
-    const { key, fields, path, batch, after } = write;
-    const ofKey = [...this.#items].filter((item) => item.key === key);
-    const isInternal = isRowId(write) || isEditedFlag(write) || fields[0] === ORDER || isDocument(path);
-    if (isInternal || after === NOTHING) return ofKey.length > 0;
-    const items = ofKey.filter((item) => String(item.fields) === String(fields));
-    if (typeOf(path) !== 'register') return items.length > 0;
-    const listed = items.map(({ value }) => (value === undefined ? NOTHING : textOfBody(encodeValue(value))));
-    return this.#batches
-      .slice(this.#batches.indexOf(batch))
-      .some(({ writes }) => writes.some((later) => later.path === path && listed.includes(later.after)));
+    if (isDocument(write.path) && !isChunk(write)) {
+      // A notice leaves out the markers, and the chunks that a compaction replaces.
+      const chunk = write.batch.writes.find((other) => other.key === write.key && isChunk(other));
+      if (chunk !== undefined) return this.#isHandedBack(chunk);
+    }
+    const own = this.#batches.flatMap(({ writes }) => writes.filter(({ path }) => path === write.path));
+    const index = own.indexOf(write);
+    return [...this.#items].some(([{ key, value }, { actor, n }]) => {
+      const last = own.findIndex(({ entry }) => entry.actor === actor && entry.n === n);
+      if (key !== write.key || last < index) return false;
+      const { path, after, isReset } = own[last] as Write;
+      if (isDocument(path)) return true;
+      // After a concurrent addition, a refused reset may be listed as the amount that it would have removed.
+      if (isCounter(path) && isReset) return true;
+      if (isCounter(path)) return sumsOf(own.slice(0, last + 1), write).includes(Number(value));
+      if (typeOf(path) !== 'register') return true;
+      return after === (value === undefined ? NOTHING : textOfBody(encodeValue(value)));
+    });
   }
 }
+
+function isChunk({ path, entry }: Write): boolean {
+  const document = documentOf(path);
+  return document !== null && !isMarker(document, path) && entry.kind === 'live';
+}
+
+/**
+ * The amounts that an item may have if it ends with the last of `writes`, and includes `write`. A refused item sums
+ * refused additions. A withheld one sums all, also those that members have.
+ */
+const sumsOf = (writes: readonly Write[], write: Write): number[] =>
+  [writes, writes.filter(({ batch }) => !batch.isAccepted)].flatMap((summed) =>
+    summed
+      .slice(0, summed.indexOf(write) + 1)
+      .map((_, start) => summed.slice(start).reduce((sum, { amount }) => sum + Number(amount), 0)),
+  );
