@@ -5,6 +5,8 @@
  * Each seed builds a cluster and plays a few *cases* at once, under random partitions, restarts and crashes. A case has
  * keys of its own, so its correct outcome is known whatever the order of messages.
  */
+import type { Clock } from '../../crdts/clock.ts';
+import type { Dot } from '../../crdts/dot.ts';
 import type { Edit } from '../../crdts/engine.ts';
 import { elementPath, keyPrefix, keyRange, type Path, typed } from '../../crdts/path.ts';
 import { type Entry, ofKind } from '../../crdts/record.ts';
@@ -278,11 +280,13 @@ export function simulateRules(
     isCalm = false;
     ruled.disconnect(node, others);
   };
-  if (isUniform)
-    ruled.onStep = (node) => {
-      if (node !== writer) checkUnseen(ruled, node, cases);
-      if (isCalm || node.role === 'member') checkCountedOnce(ruled, node, cases);
-    };
+  const notices = new Map(members.map((member) => [member, new Map<Path, SeenNotice>()]));
+  ruled.onStep = (node) => {
+    const seen = notices.get(node);
+    if (seen !== undefined) collectNotices(node, writer, seen);
+    if (isUniform && node !== writer) checkUnseen(ruled, node, cases);
+    if (isUniform && (isCalm || node.role === 'member')) checkCountedOnce(ruled, node, cases);
+  };
   // The concurrent writes happen at one instant, or while the other writer is cut off.
   const rival = random.pick([other, other, random.pick(members)]);
   const isRivalAway = random.chance(0.5);
@@ -355,15 +359,32 @@ export function simulateRules(
   if (toldCount(watcher) > 0) failure('RefusedSeen', `${watcher.name} has the notices of another leaf.`);
   const { store } = engineOf(writer);
   const told = refusedDotsOf(stateIn(store));
-  const first = engineOf(members[0] as SimulatedNode);
-  const prefix = noticesOf(writer.id);
-  const isUntold = ([path]: readonly [Path, unknown]): boolean => !told.contains(refusedAt(first, path)?.dots ?? told);
+  const isUntold = ({ refused }: SeenNotice): boolean => refused === undefined || !told.contains(refused);
   if (
-    [...first.rows(prefix, `${prefix}\xff`)].some(isUntold) ||
+    [...notices.values()].some((seen) => [...seen.values()].some(isUntold)) ||
     (isUniform && toldCount(writer) === 0 && !cases.some(({ other }) => other))
   )
     failure('NotTold', `${writer.name} lacks a notice.`);
   return cluster.collectCounts();
+}
+
+interface SeenNotice {
+  readonly dot: Dot;
+  /** Undefined if the notice is unreadable. */
+  readonly refused: Clock | undefined;
+}
+
+/** Members delete a notice once it is delivered, so call this after each step. It forgets what the member's disk lost. */
+function collectNotices(member: SimulatedNode, leaf: SimulatedNode, seen: Map<Path, SeenNotice>): void {
+  if (!member.core) return;
+  const engine = engineOf(member);
+  const prefix = noticesOf(leaf.id);
+  for (const [path, { dot }] of seen) if (!engine.clock.has(dot.actor, dot.n)) seen.delete(path);
+  for (const [path, { entries }] of engine.rows(prefix, `${prefix}\xff`)) {
+    const [dot] = ofKind(entries, 'live');
+    if (dot !== undefined && seen.get(path)?.refused === undefined)
+      seen.set(path, { dot, refused: refusedAt(engine, path)?.dots });
+  }
 }
 
 function checkCountedOnce(ruled: RuledCluster, node: SimulatedNode, cases: readonly Case[]): void {

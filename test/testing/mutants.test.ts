@@ -90,6 +90,18 @@ async function load<Module = typeof testing>(mutant: Mutant, name: string): Prom
   return (await import(/* @vite-ignore */ pathToFileURL(outfile).href)) as Module;
 }
 
+/** The first takes long. For the second, uploads have a mechanism and a mutant of their own. */
+const SCRIPTS_WITHOUT_UPLOADS = [
+  'megabytes of offline batches are each allowed or refused whole',
+  'the members of a leaf take turns to refuse a reset, so nobody counts it twice',
+];
+
+/** The values of `isUploading` with which a mutant of write rules must be noticed. A seed holds for one of them. */
+function modesOf({ ruled, isUploading }: Mutant): boolean[] {
+  if (isUploading) return [true];
+  return typeof ruled === 'string' && !SCRIPTS_WITHOUT_UPLOADS.includes(ruled) ? [false, true] : [false];
+}
+
 describe('a rule that is left out is noticed', () => {
   test('and each of them can be left out of the source as it is', () => {
     for (const mutant of MUTANTS) for (const { file } of mutant.patches) expect(mutated(mutant, file)).not.toBe('');
@@ -102,12 +114,15 @@ describe('a rule that is left out is noticed', () => {
       const { ruled } = mutant;
       if (ruled !== undefined) {
         const { runRuleScript, simulateRules, simulateUploads } = await load<typeof ruleScripts>(mutant, `mutant-${i}`);
-        const { isUploading = false } = mutant;
-        const run = (): unknown => {
+        const run = (isUploading: boolean): unknown => {
           if (typeof ruled === 'string') return runRuleScript(ruled, 1, { isUploading });
           return isUploading ? simulateUploads(ruled) : simulateRules(ruled, { isUploading });
         };
-        return expect(run).toThrow(expect.objectContaining({ code: mutant.failure }));
+        for (const isUploading of modesOf(mutant))
+          expect(() => run(isUploading), `isUploading: ${isUploading}`).toThrow(
+            expect.objectContaining({ code: mutant.failure }),
+          );
+        return;
       }
       const { simulate, SCRIPTS } = await load(mutant, `mutant-${i}`);
       const schedules = byName(SCRIPTS);
