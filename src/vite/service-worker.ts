@@ -31,7 +31,7 @@ export interface CachedFile {
 }
 
 /** How long to wait for a page. Away from its network, requests to a node's address hang instead of failing. */
-const PAGE_TIMEOUT_MS = 2_000;
+export const PAGE_TIMEOUT_MS = 2_000;
 
 /** How long a path without a file may take before the worker checks whether the host answers at all. */
 const PROBE_AFTER_MS = 1_000;

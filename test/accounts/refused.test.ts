@@ -125,6 +125,7 @@ test('more refusals than members hold, a wide batch and the largest value all co
   expect(items.slice(0, 700).map(({ writes }) => writes[0]?.value)).toEqual([...Array(700).keys()]);
   expect(items.slice(700).map(({ writes }) => writes.length)).toEqual([50, 1]);
   expect(items.at(-1)?.writes[0]?.value === large).toBe(true);
+  expect(mostHeld).toBeGreaterThan(0);
   expect(mostHeld).toBeLessThan(520);
 
   await refusedActions(leaf).dismiss(items[0]?.id as string);

@@ -9,6 +9,7 @@ import type { Browser } from 'playwright-core';
 import { build } from 'vite';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { offline } from '../../../src/vite/index.ts';
+import { PAGE_TIMEOUT_MS } from '../../../src/vite/service-worker.ts';
 import { findBrowser, Profile } from '../../support/browser.ts';
 import { eventually } from '../../support/eventually.ts';
 import { afterEachTidy, later } from '../../support/stores.ts';
@@ -143,8 +144,8 @@ describe.skipIf(command === undefined)('offline()', () => {
     let answer = (): unknown => undefined;
     host.quirk = (path, response) => {
       if (path === '/export') return (answer = () => html(response, '<title>export</title>'));
-      // The export ends only after the worker has had its answer to the probe.
-      if (response.req.method === 'HEAD') return response.end(() => setTimeout(answer, 2_000));
+      // The export outlasts the time for which the worker waits for a page, or for its probe.
+      if (response.req.method === 'HEAD') return response.end(() => setTimeout(answer, PAGE_TIMEOUT_MS));
       if (path === '/') return redirect(response, '/about.html');
       return path === '/nothing' && failing(404)(path, response);
     };
