@@ -31,6 +31,7 @@ import { Draft, type DraftBase } from '../store/draft.ts';
 import { Drafting } from '../store/drafting.ts';
 import type { ObserverSlot } from '../store/observer.ts';
 import type { Demand, WritingHost } from '../store/store-host.ts';
+import { renamed, runsOf, type UndoNote } from '../store/undo-note.ts';
 import { intentOf } from './intent.ts';
 import type { Successor, Kept } from './own-writes.ts';
 import type { Marks } from '../storage/indexeddb/rolling-log.ts';
@@ -47,6 +48,8 @@ interface Pending {
   readonly edits: readonly Edit[];
   readonly bytes: number;
   readonly done: (done: Done) => void;
+  /** Called if the leader has stored the order's note. */
+  noted?: () => void;
 }
 
 interface Asked {
@@ -75,6 +78,7 @@ export class Following implements WritingHost, Successor {
   readonly #slot: ObserverSlot;
   /** The unanswered writes, by number, in order. */
   #pending = new Map<number, Pending>();
+  readonly #numbers = new WeakMap<Write, number>();
   readonly #asked = new Map<number, Asked>();
   #outbox: Order[] = [];
   /** While true, nothing is sent, because writes that this tab made as leader may have to go first. */
@@ -93,6 +97,7 @@ export class Following implements WritingHost, Successor {
   /** `demand` is the default for writes that specify none. */
   constructor(tab: string, demand: Demand, slot: ObserverSlot, send: (message: ToLeader) => void) {
     this.#slot = slot;
+    slot.sendUndoNote = (note, stored) => this.#attach(note, stored);
     this.#demand = demand;
     this.#tab = tab;
     this.#send = send;
@@ -252,7 +257,17 @@ export class Following implements WritingHost, Successor {
     const leave = (): void => over(() => void write.settle(DURABLE, []).waitingFor(Promise.reject(signal?.reason)));
     if (w !== undefined) signal?.addEventListener('abort', leave);
     this.#pending.set(number, { order, edits, bytes, done });
+    this.#numbers.set(write, number);
     return { order, write };
+  }
+
+  /** Adds the note to the order of its write, which is still in the outbox. Does nothing for a write as leader. */
+  #attach(note: UndoNote<Write>, stored: () => void): void {
+    const pendingOf = (write: Write): Pending | undefined => this.#pending.get(this.#numbers.get(write) ?? 0);
+    const pending = pendingOf(note.runs);
+    if (pending === undefined) return;
+    pending.order.note = renamed(note, (write) => pendingOf(write)?.order.number ?? runsOf(write));
+    pending.noted = stored;
   }
 
   /** Sends the writes of this event loop turn without waiting for the turn to end. */
@@ -349,6 +364,7 @@ export class Following implements WritingHost, Successor {
     if (pending === undefined) return;
     this.#pending.delete(done.number);
     this.#uncover();
+    if ('dots' in done && done.isNoted === true) pending.noted?.();
     pending.done(done);
     // An operation id may turn out to be a repeat, which changes nothing.
     if ('error' in done || pending.order.operationId) this.#slot.observer?.withdrawn?.(pending.edits);

@@ -13,12 +13,12 @@ import type { IndexedDbStorage } from '../storage/indexeddb/indexeddb.ts';
 import type { Birth } from '../storage/indexeddb/indexeddb-frames.ts';
 import type { Frame } from '../storage/indexeddb/rolling-log.ts';
 import type { Node } from '../node/node.ts';
-import type { ReplicatedOptions } from '../node/write.ts';
+import type { ReplicatedOptions, Write } from '../node/write.ts';
 import type { StoredRefusal } from '../replica/stored-refusals.ts';
 import type { Store, SyncedOptions } from '../store/store.ts';
 import type { LeafMemory } from '../store/standing.ts';
 import type { WritingHost } from '../store/store-host.ts';
-import type { UndoNote } from '../store/undo-log.ts';
+import { renamed, type Runs, runsOf, type UndoNote } from '../store/undo-note.ts';
 import { editOf } from './intent.ts';
 import type { OwnWrites } from './own-writes.ts';
 import { rescued } from './rescue.ts';
@@ -39,6 +39,8 @@ import {
  * about 15 bytes to every frame.
  */
 const TABS_MAX = 32;
+/** The note of an undo can name this many of the latest orders. Otherwise its tab sends it again, with their dots. */
+const RECENT_MAX = 1_000;
 
 /** The mark that holds when a member was last connected. Marks whose names start with a space belong to no tab. */
 const MET = ' met';
@@ -84,6 +86,8 @@ export class Leading {
   #hasArrived = false;
   #isTaken = false;
   readonly #answers: { readonly [method: string]: (...values: never[]) => unknown };
+  /** The dots of the latest orders, by tab and number. */
+  readonly #recent = new Map<string, Runs>();
   #last: number;
   /** Orders were applied since the status was last sent. */
   #isStatusStale = false;
@@ -192,14 +196,15 @@ export class Leading {
     const { number } = order;
     let done: Done;
     try {
-      const write = this.#begin(tab, order);
-      if (write === null) {
+      const begun = this.#begin(tab, order);
+      if (begun === null) {
         // The earlier application of this order may not be durable yet.
         await this.#parts.store.flush();
         done = { number, isRepeated: true };
       } else {
+        const { write, isNoted } = begun;
         const { acknowledged } = await write;
-        done = { number, dots: write.dots, acknowledged };
+        done = { number, dots: write.dots, acknowledged, isNoted };
       }
     } catch (error) {
       // The tab will resend the order to the next leader.
@@ -245,19 +250,36 @@ export class Leading {
   }
 
   /** Applies an order. Returns null if it has already been applied. */
-  #begin(tab: string, { number, what, ...demand }: Order): ReturnType<WritingHost['write']> | null {
+  #begin(tab: string, { number, what, note, ...demand }: Order): { write: Write; isNoted: boolean } | null {
     const { host, storage } = this.#parts;
     const { marks } = storage;
     const before = marks.get(tab);
     if (number <= (before ?? 0)) return null;
     // Set the mark first, because the write may be committed immediately.
     this.#mark(tab, number);
+    let write: Write;
     try {
-      return 'removeUnder' in what ? host.removeUnder(what.removeUnder, demand) : host.write(what.map(editOf), demand);
+      write = 'removeUnder' in what ? host.removeUnder(what.removeUnder, demand) : host.write(what.map(editOf), demand);
     } catch (error) {
       marks.set(tab, before);
       throw error;
     }
+    this.#recent.set(`${tab} ${number}`, runsOf(write));
+    if (this.#recent.size > RECENT_MAX) this.#recent.delete(this.#recent.keys().next().value as string);
+    return { write, isNoted: note !== undefined && this.#note(tab, note) };
+  }
+
+  /** Stores the note before its write can be uploaded. Returns false if it names an order whose dots are unknown. */
+  #note(tab: string, note: NonNullable<Order['note']>): boolean {
+    let isKnown = true;
+    const named = renamed(note, (write) => {
+      const runs = typeof write === 'number' ? this.#recent.get(`${tab} ${write}`) : write;
+      isKnown &&= runs !== undefined;
+      return runs ?? [];
+    });
+    // It fails only if the store does, and then so does the write.
+    if (isKnown) this.#parts.host.slot?.noteUndos?.([named]).catch(() => {});
+    return isKnown;
   }
 
   /** Records the number of a tab's last applied order. */

@@ -99,8 +99,8 @@ export class Rescue {
     const lines = [JSON.stringify([birth(), tab])];
     let length = 0;
     // Omit `w`: no caller will be left to wait for replication.
-    for (const { number, what, operationId } of orders) {
-      const line = JSON.stringify({ number, what, operationId }, toJson);
+    for (const { number, what, operationId, note } of orders) {
+      const line = JSON.stringify({ number, what, operationId, note }, toJson);
       if ((length += line.length) > COPY_LENGTH_MAX) break;
       lines.push(line);
     }

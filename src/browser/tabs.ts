@@ -14,6 +14,7 @@ import type { Birth } from '../storage/indexeddb/indexeddb-frames.ts';
 import type { Frame } from '../storage/indexeddb/rolling-log.ts';
 import type { Level } from '../quorum/levels.ts';
 import type { StoreStatus } from '../store/store.ts';
+import type { Runs, UndoNote } from '../store/undo-note.ts';
 import type { Intent } from './intent.ts';
 
 /**
@@ -26,6 +27,8 @@ export interface Order {
   readonly w: Level | undefined;
   readonly timeoutMs: number | undefined;
   readonly operationId: string | undefined;
+  /** For an undo or redo. It names this tab's unanswered writes by their numbers. Earlier versions ignore it. */
+  note?: UndoNote<Runs | number>;
 }
 
 export interface Told {
@@ -35,7 +38,7 @@ export interface Told {
 }
 
 export type Done = { readonly number: number } & (
-  | { readonly dots: readonly Dot[]; readonly acknowledged: readonly string[] }
+  | { readonly dots: readonly Dot[]; readonly acknowledged: readonly string[]; readonly isNoted?: boolean }
   /** An earlier leader applied the order but could not reply. */
   | { readonly isRepeated: true }
   | { readonly error: Told }

@@ -20,7 +20,7 @@ import type { Path } from '../../crdts/path.ts';
 import type { Edit } from '../../crdts/records.ts';
 import type { Write } from '../node/write.ts';
 import type { Step } from './undo-step.ts';
-import type { Trace } from './undo-trace.ts';
+import type { Change, Trace } from './undo-trace.ts';
 
 /** About an hour of typing without a connection. */
 const SPARE_TURNS_MAX = 10_000;
@@ -51,6 +51,11 @@ export interface Limits {
   readonly bytesMax: number;
   readonly mayBeRefused: boolean;
 }
+
+const turnOf = new WeakMap<Change, Turn>();
+
+/** Returns undefined if the write that made the change cannot be refused. */
+export const writeOf = (change: Change): Write | undefined => turnOf.get(change)?.write;
 
 export class Stacks {
   /** Both oldest first. */
@@ -183,6 +188,7 @@ export class Stacks {
     this.#byteCount += step.byteCount;
     for (const change of step.changes) {
       change.trace.add(change);
+      turnOf.set(change, turn);
       this.traces.set(change.path, change.trace);
     }
     return turn;

@@ -172,17 +172,23 @@ class ValueTrace extends Trace {
       const last = this.changes.at(-1);
       // The tombstone of a correction may be collected before this check.
       const isCorrected = tombstones.length > 0 || (last?.isRefused === true && last.before === undefined);
-      return own === undefined || (isCorrected && tombstones.every(isCorrection));
+      return own === undefined || (isCorrected && tombstones.every(isCorrection)) || this.#isRepair(own, undefined);
     }
     // A real dot becomes a placeholder if the leader tab loses the store before the write is durable.
     const isOwn = (entry: Entry): boolean =>
       own !== undefined &&
       (isPlaceholder(own) || isPlaceholder(entry) || entry.time === own.time) &&
       isSameBody(entry, own);
-    const found = live.find(isOwn) ?? live.find((entry) => this.#isCopy(entry));
+    const found =
+      live.find(isOwn) ?? live.find((entry) => this.#isCopy(entry)) ?? live.find((entry) => this.#isRepair(own, entry));
     if (found === undefined) return false;
     if (own === undefined || nameOf(found) !== nameOf(own)) this.#own = copyOf(found);
     return true;
+  }
+
+  /** Whether the store would make this change, because an undo has restored a refused value (src/store/undo-log.ts). */
+  #isRepair(from: Entry | undefined, to: Entry | undefined): boolean {
+    return this.changes.some(({ seen, before }) => !isSame(seen, before) && isSame(seen, from) && isSame(before, to));
   }
 
   /** Whether the entry is a copy of a value that this tab has replaced. */

@@ -24,7 +24,7 @@ import { onRights } from './rights.ts';
 import { hostOf, type Source, sourceOf } from './source.ts';
 import { type FileChange, UndoFiles } from './undo-files.ts';
 import { UndoNotes } from './undo-notes.ts';
-import { Stacks, type Turn, writesUpTo } from './undo-stacks.ts';
+import { Stacks, type Turn } from './undo-stacks.ts';
 import { isEditedFlag, Step, type Written } from './undo-step.ts';
 import { newTrace } from './undo-trace.ts';
 import { isUnrecorded, unrecorded } from './unrecorded.ts';
@@ -182,7 +182,7 @@ export class UndoHistory {
     if (reverting === null) this.#dropRefused();
     const nowMs = this.#host.nowMs();
     const records = this.#follow(touched, reverting !== null || !isUnrecorded(this.#source), nowMs);
-    this.#notes?.written(records, write, reverting === null ? [] : writesUpTo(reverting.turn));
+    this.#notes?.written(records, write, reverting?.turn);
     if (records.length > BATCH_OPERATIONS_MAX) return this.clear();
     this.#record(records, reverting?.files ?? this.#files.changesIn(records, nowMs), write, reverting?.turn);
   }

@@ -11,7 +11,7 @@ import type { SignIn } from '../node/sign-in.ts';
 import type { Write } from '../node/write.ts';
 import type { StoredRefusal } from '../replica/stored-refusals.ts';
 import type { FileAccess } from './file-access.ts';
-import type { UndoNote } from './undo-log.ts';
+import type { UndoNote } from './undo-note.ts';
 
 export interface Observer {
   /** Called in place of each local write. `what` is its edits, the prefix that it removes, or null for a batch. */
@@ -54,6 +54,8 @@ export interface ObserverSlot {
   changeRefusals?: (removed: readonly string[], added: readonly StoredRefusal[]) => Promise<void>;
   /** Durably stores notes of an undo history. See undo-log.ts. */
   noteUndos?: (notes: readonly UndoNote[]) => Promise<void>;
+  /** In a follower tab: sends the note with its write, which was just made. Calls `stored` if the leader has taken it. */
+  sendUndoNote?: (note: UndoNote<Write>, stored: () => void) => void;
   /** In a page: the latest connection options from any tab, as JSON. */
   given?: () => string;
   observed?: Observed | undefined;

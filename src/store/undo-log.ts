@@ -1,50 +1,46 @@
 /**
- * Keeps counters right after an undo or redo whose step a member has refused. The leaf's upload has the member refuse
- * such an undo too (src/sync/upload/upload.ts). If it was sent another way or before its note was stored, it is corrected:
+ * Keeps counters and values right after an undo or redo that builds on a write which a member has refused.
+ *
+ * An undo of a refused addition must not subtract. The leaf's upload has the member refuse it too
+ * (src/sync/upload/upload.ts). If it was sent another way or before its note was stored, it is corrected:
  *
  *     +5 (refused), undo: −5 (accepted)      the correction adds 5
  *
  * The verdicts on offline work often arrive after the tab or process that wrote it has ended. So an undo history leaves
- * a *note* on the leaf for each undo or redo that adds to a counter (src/live/undo-notes.ts). Whoever has the store
+ * a *note* on the leaf for each undo or redo that may need one (src/live/undo-notes.ts). Whoever has the store
  * open waits for the verdicts, and deletes each note in the commit of its correction.
  *
  * The writes of one step alternate: do, undo, redo. An accepted one is *surplus* if it repeats the direction of the last
  * accepted one. That is so if an odd number of refused writes directly precedes it. Its additions are then taken back.
  *
+ * An accepted undo may also have written back a refused value. It gets the last accepted one, unless it was replaced:
+ *
+ *     0 → 1 (refused), 1 → 2, undo: 2 → 1      the correction writes 0
+ *
  *     h n <number>    one note, as JSON
  */
-import { decodeUtf8, encodeUtf8 } from '../../crdts/bytes.ts';
+import { decodeUtf8, encodeUtf8, fromByteString } from '../../crdts/bytes.ts';
 import { Clock, dotsOf } from '../../crdts/clock.ts';
-import type { Actor, Dot } from '../../crdts/dot.ts';
+import type { Dot } from '../../crdts/dot.ts';
 import type { Edit, Engine } from '../../crdts/engine.ts';
 import { hasCode } from '../../crdts/error.ts';
+import { removalOf } from '../../crdts/host.ts';
 import { endOfPrefix, type Path } from '../../crdts/path.ts';
 import { ofKind } from '../../crdts/record.ts';
 import { keyOfNumber, numberOfKey } from '../../crdts/records.ts';
 import type { Key } from '../../crdts/store.ts';
 import { addToCounter, chainBegin } from '../../crdts/types/counter.ts';
+import { overwrite } from '../../crdts/types/register.ts';
 import type { Node } from '../node/node.ts';
 import { SLICE_RECORDS } from '../replica/removals.ts';
 import { refusedDotsOf, stateIn } from '../replica/stored-refusals.ts';
 import type { Undos } from '../sync/upload/history.ts';
+import type { NotedValue, Runs, UndoNote } from './undo-note.ts';
 
 const NOTES: Key = 'h\0\0n';
 
 /** About 40,000 undos without a connection. Further ones are not corrected. */
 const BYTES_MAX = 8 * 2 ** 20;
-
-/** The dots of one write. */
-export type Runs = readonly (readonly [actor: Actor, from: number, to: number])[];
-
-export interface UndoNote {
-  readonly runs: Runs;
-  /** The write that this one has reverted, then the write that that one has reverted, and so on. */
-  readonly reverted: readonly Runs[];
-  /** What an undo or redo has added to counters. */
-  readonly additions: readonly (readonly [Path, number])[];
-  /** The counters of earlier notes that the write has reset. */
-  readonly resets: readonly Path[];
-}
 
 export class UndoLog implements Undos {
   readonly #node: Node;
@@ -79,8 +75,13 @@ export class UndoLog implements Undos {
   /** Stores the notes with the next commit. */
   add(notes: readonly UndoNote[]): void {
     for (const note of notes) {
-      const isNeeded = note.additions.length > 0 || this.#notes.size > 0;
-      const bytes = encodeUtf8(JSON.stringify(note));
+      const isNeeded = note.additions.length > 0 || (note.restored ?? []).length > 0 || this.#notes.size > 0;
+      let bytes = encodeUtf8(JSON.stringify(note));
+      // Values may be large, so they leave half of the room to counters.
+      if (this.#bytes + bytes.length > BYTES_MAX / 2) {
+        if (note.additions.length + note.resets.length === 0) continue;
+        bytes = encodeUtf8(JSON.stringify({ ...note, restored: undefined }));
+      }
       // A reset prevents a wrong correction, so it may exceed the limit for longer.
       if (isNeeded && this.#bytes + bytes.length <= BYTES_MAX * (note.resets.length > 0 ? 2 : 1)) {
         const key = NOTES + keyOfNumber(++this.#lastNumber);
@@ -151,6 +152,8 @@ export class UndoLog implements Undos {
       for (const path of note.resets) (wasRefused(note.runs) ? undone : accepted).set(path, key);
     // A tab sends its notes again if the leader changes before it answers.
     const seen = new Set<string>();
+    /** By path and write: the value that an accepted undo should have restored. */
+    const corrected = new Map<string, NotedValue>();
     for (const { key, bytes, note } of notes) {
       const { runs, additions } = note;
       const isSurplus = followsRefusal(note, refused) && !wasRefused(runs) && !seen.has(runs.join());
@@ -160,9 +163,30 @@ export class UndoLog implements Undos {
           ([path]) => (accepted.get(path) ?? '') <= key && this.#holds(path, runs, (undone.get(path) ?? '') > key),
         )
         .map(([path, amount]) => addToCounter(path, -amount));
+      for (const { path, origins } of wasRefused(runs) ? [] : (note.restored ?? [])) {
+        const index = origins.findIndex(([write]) => !wasRefused(write));
+        const [origin] = origins[index] ?? [];
+        const name = `${path}${origin?.join()}`;
+        const value = corrected.has(name)
+          ? corrected.get(name)
+          : origins[(index < 0 ? origins.length : index) - 1]?.[1];
+        if (value === undefined) continue;
+        corrected.set(path + runs.join(), value);
+        if (!this.#isUntouched(path, runs)) continue;
+        edits.push(value === null ? removalOf(path) : overwrite(path, fromByteString(value[0]), value[1]));
+      }
       this.#replace(key, bytes, edits);
     }
     this.#keys.clear();
+  }
+
+  /** Whether the record is as the write left it. */
+  #isUntouched(path: Path, runs: Runs): boolean {
+    const { entries } = this.#engine.read(path);
+    const own = clockIn(runs);
+    // A member's correction of the refused write may have left a tombstone, which has the timestamp 0.
+    const written = entries.filter(({ time }) => time !== 0);
+    return written.length > 0 && written.every(({ actor, n }) => own.has(actor, n));
   }
 
   /** Whether nobody has reset the counter since the write. A refused reset has replaced its chain with a copy. */

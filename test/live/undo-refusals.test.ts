@@ -318,6 +318,89 @@ describe.each(Object.keys(DEVICES) as Device[])('on %s', { timeout: 120_000 }, (
     }
   });
 
+  test('an undo that follows a refused addition at once is refused too, so it needs no correction', async () => {
+    pageCount++;
+    let isCapped = false;
+    // The rule would accept the subtraction, and refuse its correction.
+    const validate: Rule = ({ type, newValue }) => type !== 'counter' || !isCapped || Number(newValue) < 7;
+    const { member, proxy } = await openProxied({ key, validate, pace: QUICK, spaces: spacesOption() });
+    if (device === 'a named space') await member.spaces.enable({ copies: 1 });
+    const store = await DEVICES[device]({ join: [proxy.url], token: tokenOf('ann') });
+    const count = store.counter('n');
+    await count.add(7);
+    await store.synced();
+    isCapped = true;
+    const { undo } = undoHistory(store);
+    void [count.add(5), undo()];
+    for (const _ of [1, 2, 3]) await store.synced();
+    expect(count.get()).toBe(7);
+  });
+
+  // A step with "!" is in a batch that is refused. The rules allow its value. "-" deletes the value.
+  test.each([
+    ['1! 2 undo', 0],
+    ['1 2! 3! 4 undo', 1],
+    ['1! 2 undo 3 undo', 0],
+    ['1! 2 undo redo', 2],
+    ['1! 2 undo 3', 3],
+    ['1 2 undo', 1],
+    ['-! 2 undo 3 -', undefined],
+    ['- 1! 2 undo', undefined],
+  ])('"%s" leaves the value %s, also if the device restarts before the verdicts', async (story, expected) => {
+    pageCount++;
+    const validate: Rule = ({ newValue }) => newValue !== 'bad';
+    const { member, proxy } = await openProxied({ key, validate, pace: QUICK, spaces: spacesOption() });
+    if (device === 'a named space') await member.spaces.enable({ copies: 1 });
+    const place = device === 'a follower tab' ? {} : { storage: undefined, dir: temporaryDir() };
+    const options = { ...place, join: [proxy.url], token: tokenOf('ann') };
+    const first = await DEVICES[device](options);
+    const value = first.register('value');
+    await value.set(0);
+    await first.synced();
+    const history = undoHistory(first, { groupMs: 0 });
+    proxy.cut();
+    for (const step of story.split(' ')) {
+      if (step === 'undo' || step === 'redo') await history[step]();
+      else
+        await first.batch(() => [
+          step[0] === '-' ? value.delete() : value.set(Number(step[0])),
+          step[1] === '!' && first.register('mark').set('bad'),
+        ]);
+    }
+    for (const each of [first, ...tabs.splice(0)]) await each.close();
+    const store = await DEVICES[device](options);
+    proxy.mend();
+    for (const _ of [1, 2]) await store.synced();
+    expect(store.register('value').get()).toBe(expected);
+  });
+
+  test('an undo that has restored a refused value is corrected, and the earlier steps can still be undone', async () => {
+    const { store, history, offline } = await setUp(device);
+    const value = store.register('value');
+    const refusedSet = (to: number): unknown => store.batch(() => [value.set(to), store.register('mark').set('bad')]);
+    await offline(() => [refusedSet(1), value.set(2), history.undo()]);
+    expect(value.get()).toBeUndefined();
+    await offline(() => [value.set(3), value.set(4), refusedSet(5), value.set(6), history.undo()]);
+    const seen = [value.get()];
+    while (history.undo()) seen.push(value.get());
+    expect(seen).toEqual([4, 3, undefined]);
+  });
+
+  test('the correction of an undo outlasts its history, and leaves a later value alone', async () => {
+    const { store, history, offline } = await setUp(device);
+    const [mine, theirs] = [store.register('mine'), store.register('theirs')];
+    const setBoth = (to: number): unknown => [mine.set(to), theirs.set(to)];
+    await store.batch(() => setBoth(0));
+    await offline(async () => {
+      await store.batch(() => [setBoth(1), store.register('mark').set('bad')]);
+      await store.batch(() => setBoth(2));
+      await history.undo();
+      history.close();
+      await theirs.set(1);
+    });
+    expect([mine.get(), theirs.get()]).toEqual([0, 1]);
+  });
+
   test('a refused undo that is repeated does not subtract from a counter that a later undo has removed', async () => {
     const { store, history, settle } = await setUp(device);
     const { shown, write } = dataOf(store, 'data');
