@@ -229,7 +229,6 @@ describe.each(Object.keys(DEVICES) as Device[])('on %s', { timeout: 120_000 }, (
     const [small, large] = [store.counter('small'), store.counter('large')];
     await store.batch(() => [small.add(7), large.add(8)]);
     await offline(() => {
-      // The first undo is accepted, and the second is refused too.
       void store.batch(() => [small.add(5), store.register('note').set('bad')]);
       void history.undo();
       void large.add(TOO_MUCH);
