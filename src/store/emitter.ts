@@ -5,7 +5,8 @@ type Listener<Values extends readonly unknown[]> = (...values: Values) => void;
 
 export class Emitter<Events extends { readonly [Name in keyof Events]: readonly unknown[] }> {
   /**
-   * `known` is what `off` matches. The arrays are replaced, never mutated, so that an emit in progress is unaffected.
+   * `known` is the caller's function, which `call` may wrap. The arrays are replaced, never mutated, so that an emit in
+   * progress is unaffected.
    */
   readonly #listeners = new Map<keyof Events, readonly { readonly known: unknown; readonly call: Listener<never> }[]>();
   readonly #usedChanged: ((name: keyof Events, isUsed: boolean) => void) | undefined;
@@ -21,8 +22,12 @@ export class Emitter<Events extends { readonly [Name in keyof Events]: readonly 
   }
 
   once<Name extends keyof Events>(name: Name, listener: Listener<Events[Name]>): void {
+    let isCalled = false;
     const call = (...values: Events[Name]): void => {
-      this.off(name, listener);
+      // An earlier listener may have emitted the event again.
+      if (isCalled) return;
+      isCalled = true;
+      this.off(name, call);
       return listener(...values);
     };
     this.on(name, call, listener);
@@ -31,7 +36,7 @@ export class Emitter<Events extends { readonly [Name in keyof Events]: readonly 
   /** If the listener was added several times, removes the last registration. */
   off<Name extends keyof Events>(name: Name, listener: Listener<Events[Name]>): void {
     const listeners = this.#listeners.get(name) ?? [];
-    const at = listeners.findLastIndex(({ known }) => known === listener);
+    const at = listeners.findLastIndex(({ known, call }) => known === listener || call === listener);
     if (at < 0) return;
     this.#listeners.set(name, listeners.toSpliced(at, 1));
     if (listeners.length === 1) this.#usedChanged?.(name, false);

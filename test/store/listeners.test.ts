@@ -1,4 +1,5 @@
 /** An app's listener that throws is logged, and stops neither the store nor the other listeners. In pages: e2e/browser/listeners.test.ts. */
+import { EventEmitter } from 'node:events';
 import { afterEach, describe, expect, test, vi } from 'vitest';
 import * as Y from 'yjs';
 import { collection, defineCollection } from '../../src/collections/index.ts';
@@ -101,4 +102,37 @@ test('an emitter reports the first and the last listener of an event, also with 
   expect(uses).toEqual([true]);
   emitter.emitSafely('tick');
   expect(uses).toEqual([true, false]);
+});
+
+test.each([
+  'once on emit emit',
+  'on once emit emit',
+  'once on off emit emit',
+  'on once off emit emit',
+  'once once on emit off emit',
+  'reenter once on emit emit',
+])("an emitter calls a listener as often as Node's does: %s", (story) => {
+  const play = (emitter: Pick<Emitter<{ tick: [] }>, 'on' | 'once' | 'off'>, emit: () => void): number[] => {
+    let count = 0;
+    const listener = (): void => void count++;
+    return story.split(' ').map((step) => {
+      if (step === 'emit') emit();
+      else if (step === 'reenter') emitter.once('tick', emit);
+      else emitter[step as 'on' | 'once' | 'off']('tick', listener);
+      return count;
+    });
+  };
+  const [own, node] = [new Emitter<{ tick: [] }>(), new EventEmitter()];
+  expect(play(own, () => own.emitSafely('tick'))).toEqual(play(node, () => node.emit('tick')));
+});
+
+test('`once` removes its own registration, so the order of the others stays', () => {
+  const emitter = new Emitter<{ tick: [] }>();
+  const calls: string[] = [];
+  const twice = (): void => void calls.push('twice');
+  emitter.once('tick', twice);
+  emitter.on('tick', () => calls.push('other'));
+  emitter.on('tick', twice);
+  for (let i = 0; i < 3; i++) emitter.emitSafely('tick');
+  expect(calls.join(' ')).toBe('twice other twice other twice other twice');
 });
