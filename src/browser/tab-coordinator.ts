@@ -102,6 +102,8 @@ export class TabCoordinator {
   /** True once this tab has no work left and is closing. The store does not move after that. */
   #isOver = false;
   #failure: HearsayError | undefined;
+  /** True while `#failure` is a deleted database that may yet turn out to be the work of `destroy`. */
+  #isInDoubt = false;
   /** The latest connection options from any tab. Until `begin` finishes, they may not include this tab's own. */
   #given: string;
   #relay: Seal.TokenRelay | undefined;
@@ -255,8 +257,24 @@ export class TabCoordinator {
     this.#following.end(error);
     this.#elsewhere?.watches.end(error);
     this.#election.end();
+    if (!isCleared(error)) return this.#tellFailure();
+    // `destroy` in another tab announces itself before it deletes the database, but the deletion may be noticed first.
+    // A message that this tab now sends to itself arrives after that announcement.
+    this.#isInDoubt = true;
+    this.#broadcast({ type: 'answer', leader: this.#tab, tab: this.#tab, id: -1 });
+  }
+
+  #tellFailure(): void {
+    this.#isInDoubt = false;
     this.#tellStatus();
-    this.emitter.emitSafely('error', error);
+    this.emitter.emitSafely('error', this.#failure as HearsayError);
+  }
+
+  /** Sends to all tabs, including this one. */
+  #broadcast(message: FromLeader): void {
+    const channel = leaderChannel(this.#config.name, () => {});
+    channel.send(message);
+    channel.close();
   }
 
   /**
@@ -447,6 +465,7 @@ export class TabCoordinator {
 
   #received(message: FromLeader): void {
     if (message.type === 'destroy') return this.#destroyed(message.isErased);
+    if (this.#isInDoubt && message.leader === this.#tab) this.#tellFailure();
     if (this.#failure !== undefined) return;
     const isOwn = message.leader.startsWith(this.#tab);
     if (message.type === 'free') {
@@ -557,15 +576,14 @@ export class TabCoordinator {
 
   /** Makes all tabs close and forget the store. Call it again, with `isErased`, once the disk is clear. */
   abandon(isErased?: boolean): void {
-    const channel = leaderChannel(this.#config.name, () => {});
-    channel.send({ type: 'destroy', leader: this.#tab, isErased });
-    channel.close();
+    this.#broadcast({ type: 'destroy', leader: this.#tab, isErased });
     this.#destroyed(isErased);
   }
 
   #destroyed(isErased?: boolean): void {
     const { slot } = this.host;
     if (!slot.isDestroyed) {
+      this.#isInDoubt = false;
       this.shut();
       // No later failure is reported, and the store does not move.
       this.#following.end((this.#failure ??= closed()));
@@ -583,9 +601,15 @@ export class TabCoordinator {
   // ---------------------------------------------------------------- status and closing
 
   status(): StoreStatus {
+    const status = this.#fullStatus();
+    // A commit that is in flight fails when `destroy` deletes the database.
+    if (this.host.slot.isDestroyed) return { ...status, state: 'closed', failure: null };
+    return this.#isInDoubt && !this.#isOver ? { ...status, state: 'open', failure: null } : status;
+  }
+
+  #fullStatus(): StoreStatus {
     if (this.#here !== null) return this.#here.store.status();
     if (this.#status === undefined) throw this.#failure ?? closed();
-    if (this.host.slot.isDestroyed) return { ...this.#status, state: 'closed' };
     const failure = this.#failure === undefined ? null : { code: this.#failure.code, message: this.#failure.message };
     const state = this.#isOver ? 'closed' : failure === null ? 'open' : 'failed';
     const { leaf, sync } = this.#status;

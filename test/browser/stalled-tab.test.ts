@@ -1,6 +1,6 @@
 /** A tab that is stalled while another destroys the store and the next user signs in. */
 import 'fake-indexeddb/auto';
-import { expect, test, vi } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import { WebSocket } from 'ws';
 import { open } from '../../src/browser/open.ts';
 import { PageDatabase, resultOf } from '../../src/files/page-database.ts';
@@ -127,4 +127,54 @@ test("a frozen tab does not reconnect to the next user's file database", async (
   await count();
   await expect(write(stalled)).rejects.toMatchObject({ code: 'StorageCleared' });
   expect(await count()).toBe(0);
+});
+
+describe.each(['leader', 'follower'])('a %s that finds its database deleted', (role) => {
+  async function setUp(name: string) {
+    const scope = new Scope();
+    const newTab = async (isLate: boolean): Promise<Store> => {
+      opening = isLate ? scope : undefined;
+      const tab = await open({ name });
+      opening = undefined;
+      later(() => tab.close().catch(() => {}));
+      return tab.on('error', () => {});
+    };
+    const tabs = [await newTab(role === 'leader'), await newTab(role !== 'leader')];
+    const [late, other] = (role === 'leader' ? tabs : tabs.toReversed()) as [Store, Store];
+    const reports: string[] = [];
+    late.on('error', ({ code }) => reports.push(code));
+    late.on('status', ({ failure }) => failure && reports.push(failure.code));
+    return { scope, late, other, reports };
+  }
+
+  test('before it hears of the sign-out reports no failure', async () => {
+    const { scope, late, other, reports } = await setUp(`late ${role}`);
+    const destroyed = new Promise<void>((resolve) => late.once('destroyed', resolve));
+    scope.incoming = [];
+    await other.destroy({ isForced: true });
+    const write = (async () => late.register('k').set(1))().catch(() => {});
+    if (role === 'leader') await write;
+    // This request is answered after the one with which the tab looks for its database.
+    await resultOf(indexedDB.deleteDatabase(`hearsay: late ${role}`));
+    expect(late.status().failure).toBeNull();
+    scope.release('incoming');
+    await Promise.all([destroyed, write, late.close()]);
+    expect([late.status(), reports]).toMatchObject([{ state: 'closed', failure: null }, []]);
+  });
+
+  test('with a commit in flight at the sign-out reports no failure', async () => {
+    const { late, other, reports } = await setUp(`busy ${role}`);
+    const destroyed = new Promise<void>((resolve) => late.once('destroyed', resolve));
+    const writes = Promise.allSettled([1, 2, 3].map((value) => late.register('k').set(value)));
+    await other.destroy({ isForced: true });
+    await Promise.all([destroyed, writes, late.close()]);
+    expect([late.status(), reports]).toMatchObject([{ state: 'closed', failure: null }, []]);
+  });
+
+  test('without a sign-out reports `StorageCleared`', async () => {
+    const { late, reports } = await setUp(`evicted ${role}`);
+    await resultOf(indexedDB.deleteDatabase(`hearsay: evicted ${role}`));
+    await until(() => reports.length >= 2);
+    expect(late.status()).toMatchObject({ state: 'failed', failure: { code: 'StorageCleared' } });
+  });
 });
