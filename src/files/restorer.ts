@@ -6,15 +6,17 @@
  * has the contents sends them again if no member does. So no other replica lists a file whose contents are gone.
  *
  * The exception is a delete that is undone before any member was connected. The members cannot have freed the contents
- * because of it, so the history writes the description back. Somebody else may have deleted the file meanwhile, which
- * is checked on the next connection.
+ * because of it, so the history writes the description back. Somebody else may have deleted the file meanwhile, so
+ * the leaf remembers the file (src/live/written-back.ts) until a member has said whether it has the contents.
  */
 import { hasCode } from '../../crdts/error.ts';
 import { sourceOf } from '../live/source.ts';
 import type { FileKeeper } from '../live/undo-files.ts';
 import { unrecorded } from '../live/unrecorded.ts';
+import { forgetWrittenBack, reportLost, type WrittenBack, writtenBackIn } from '../live/written-back.ts';
 import { CANCELLED_IDS_MAX, descriptionIn, type FileDescription } from '../protocol/files.ts';
 import type { Store } from '../store/store.ts';
+import { idle } from '../system/timers.ts';
 import { gone, isGone, type Members, type Wait } from './members.ts';
 import { nameOf } from './page-database.ts';
 import type { PageFiles } from './page-files.ts';
@@ -22,6 +24,10 @@ import { described, idOf, restoreOnMember } from './upload.ts';
 
 /** Files that wait for a member to keep them: as many as one step can delete. Beyond that, the oldest is not kept. */
 const UNKEPT_MAX = 10_000;
+/** How often to look for descriptions that were written back. Another tab or an earlier run may have left them. */
+const CHECK_MS = 1_000;
+/** How long their check waits for the members to get this leaf's writes. */
+const SYNC_WAIT_MS = 5_000;
 
 export interface RestorerParts {
   readonly store: Store;
@@ -41,7 +47,6 @@ interface Unkept {
   readonly description: FileDescription;
   /** No member has been connected since its description was deleted. */
   isDeleteUnsent: boolean;
-  isTakenBack: boolean;
 }
 
 /** A running call of `restore`. */
@@ -62,10 +67,14 @@ export class Restorer implements FileKeeper {
   /** By key. */
   readonly #calls = new Map<string, Call>();
   #state: 'idle' | 'offline' | 'asking' = 'idle';
+  #isChecking = false;
 
   constructor(parts: RestorerParts) {
     this.#parts = parts;
+    if (parts.closed.aborted) return;
+    const timer = parts.store.status().leaf && idle(setInterval(() => void this.#checkAll(), CHECK_MS));
     parts.closed.addEventListener('abort', () => {
+      clearInterval(timer);
       for (const { controller } of this.#calls.values()) controller.abort(parts.closed.reason);
     });
   }
@@ -88,9 +97,7 @@ export class Restorer implements FileKeeper {
     const { members, page } = this.#parts;
     const isPending = this.#isReturning(key) || page?.uploader.shown.has(key) === true;
     const isDeleteUnsent = !isPending && !members.isAnyConnected && this.#state !== 'asking';
-    const name = nameOf(key, description.file);
-    const isTakenBack = this.#unkept.get(name)?.isTakenBack === true;
-    this.#unkept.set(name, { key, description, isDeleteUnsent, isTakenBack });
+    this.#unkept.set(nameOf(key, description.file), { key, description, isDeleteUnsent });
     for (const oldest of this.#unkept.keys()) {
       if (this.#unkept.size <= UNKEPT_MAX) break;
       this.#unkept.delete(oldest);
@@ -105,8 +112,7 @@ export class Restorer implements FileKeeper {
 
   takeBackDelete(key: string, { file }: FileDescription): boolean {
     const unkept = this.#unkept.get(nameOf(key, file));
-    if (unkept?.isDeleteUnsent !== true || this.#isReturning(key) || this.#parts.members.isAnyConnected) return false;
-    return (unkept.isTakenBack = true);
+    return unkept?.isDeleteUnsent === true && !this.#isReturning(key) && !this.#parts.members.isAnyConnected;
   }
 
   /** Waits for a connection, and then asks about one file after the other. */
@@ -119,17 +125,13 @@ export class Restorer implements FileKeeper {
   async #askAll(): Promise<void> {
     this.#state = 'asking';
     for (const unkept of this.#unkept.values()) unkept.isDeleteUnsent = false;
-    for (const [name, unkept] of this.#unkept) {
-      const { key, description } = unkept;
-      try {
-        await this.#keepOnMember(key, description, Number.POSITIVE_INFINITY);
-      } catch (error) {
-        // Any other error shows if the file is brought back.
-        if (isGone(error) && this.#unkept.get(name)?.isTakenBack) await this.#repair(key, description).catch(() => {});
-      }
+    for (const [name, { key, description }] of this.#unkept) {
+      // An error shows if the file is brought back.
+      await this.#keepOnMember(key, description, Number.POSITIVE_INFINITY).catch(() => {});
       this.#unkept.delete(name);
     }
     this.#state = 'idle';
+    await this.#checkAll();
   }
 
   #keepOnMember(key: string, description: FileDescription, timeoutMs: number): Promise<void> {
@@ -138,13 +140,47 @@ export class Restorer implements FileKeeper {
     );
   }
 
-  /** The description was written back, but somebody else's delete has freed the contents. */
-  async #repair(key: string, description: FileDescription): Promise<void> {
-    const { store, page } = this.#parts;
-    const hasContents = await page?.cache.has(key, description);
-    if (this.current(key)?.file !== description.file) return;
-    if (hasContents) await this.restore(key, description);
-    else await unrecorded(sourceOf(store), () => store.register(key).delete());
+  // ---------------------------------------------------------------- checking what was written back
+
+  /** A file that cannot be decided now is checked again in the next pass. */
+  async #checkAll(): Promise<void> {
+    const { store, members, closed } = this.#parts;
+    if (this.#isChecking) return;
+    this.#isChecking = true;
+    try {
+      const files = writtenBackIn(store);
+      if (files.length === 0 || !members.isAnyConnected) return;
+      // A member that has the description no longer frees the contents.
+      await store.synced({ timeoutMs: SYNC_WAIT_MS, signal: closed }).catch(() => {});
+      for (const file of files) await this.#check(file).catch(() => {});
+    } catch {
+      // The store has failed or is moving to another tab.
+    } finally {
+      this.#isChecking = false;
+    }
+  }
+
+  async #check(file: WrittenBack): Promise<void> {
+    const { store, members, page, closed } = this.#parts;
+    const { key, description } = file;
+    const [id, wait] = [idOf(key, description), { timeoutMs: 0, signal: closed }];
+    const isListed = (): boolean => this.current(key)?.file === description.file;
+    const isLost = isListed() && (await this.#keepOnMember(key, description, 0).then(() => false, isGone));
+    const hasContents = isLost && (await page?.cache.has(key, description));
+    if (!isListed()) return forgetWrittenBack(store, file);
+    // A member that may lag behind does not call contents gone, so only a read proves that they exist.
+    if (!isLost) await members.attempt(key, wait, (ask) => ask({ ...id, type: 'hashes' }));
+    else if (hasContents) await this.restore(key, description);
+    else {
+      await reportLost(store, file, gone(key).message);
+      try {
+        // Unlike a delete, this leaves a concurrent file in place. The next pass sees whether it has worked.
+        return void (await members.attempt(key, wait, (ask) => ask({ ...id, type: 'cancel', deletes: [id.file] })));
+      } catch (error) {
+        if (!hasCode(error, ['NotPermitted', 'WriteRefused'])) throw error;
+      }
+    }
+    await forgetWrittenBack(store, file);
   }
 
   // ---------------------------------------------------------------- bringing back

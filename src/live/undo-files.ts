@@ -13,6 +13,7 @@ import { registerValue, setRegister } from '../../crdts/types/register.ts';
 import { descriptionIn, type FileDescription } from '../protocol/files.ts';
 import { hostOf, type Source } from './source.ts';
 import { isUnrecorded } from './unrecorded.ts';
+import { noteWrittenBack, type WrittenBack } from './written-back.ts';
 
 /** Without a keeper, a connected store writes a description back for this long. Members free contents after 60 s. */
 const UNKEPT_MS = 30_000;
@@ -149,6 +150,7 @@ export class UndoFiles {
     const edited = new Set(edits.map(({ path }) => path));
     const changes: FileChange[] = [];
     const restored: FileChange[] = [];
+    const writtenBack: WrittenBack[] = [];
     for (const file of files) {
       const { key, path, before, after, atMs } = file;
       const entries = host.entries(path);
@@ -158,12 +160,14 @@ export class UndoFiles {
       if (before === undefined) {
         if (!edited.has(path)) edits.push(removalOf(path));
         restored.push(file);
-      } else if (keeper ? after === undefined && keeper.takeBackDelete(key, before) : this.#isUnfreed(atMs, nowMs))
+      } else if (keeper ? after === undefined && keeper.takeBackDelete(key, before) : this.#isUnfreed(atMs, nowMs)) {
         edits.push(setRegister(path, before, 0));
-      else if (keeper === undefined) continue;
+        writtenBack.push({ key, description: before, atMs: nowMs });
+      } else if (keeper === undefined) continue;
       else restored.push(file);
       changes.push({ key, path, before: after, after: before, atMs: nowMs });
     }
+    noteWrittenBack(this.#source.store, writtenBack);
     const start = (): Promise<unknown> | undefined =>
       keeper && restored.length > 0
         ? Promise.all(restored.map(({ key, before }) => keeper.restore(key, before)))

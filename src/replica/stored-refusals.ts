@@ -2,6 +2,7 @@
  * The keys under which a leaf keeps its refused writes. refusal-inbox.ts writes them, and every tab reads them.
  *
  *     h r <id>    one refused record, with the verdict on its batch
+ *     h r ~<id>   the same, for a write that may yet turn out to have failed (src/live/written-back.ts)
  *     h s         the `RefusalState`
  *
  * Both have a checksum. A corrupt record is listed as one whose content is missing, and a corrupt state starts anew.
@@ -23,6 +24,8 @@ import { readChecksummed, withChecksum } from '../sync/checksummed.ts';
 
 export const REFUSED: Key = 'h\0\0r';
 export const REFUSAL_STATE: Key = 'h\0\0s';
+/** An id that starts with this is not listed, by any release. */
+export const UNLISTED = '~';
 
 export interface StoredRefusal extends RefusedRecord, Verdict {}
 
@@ -50,7 +53,12 @@ export function encodeRefusal(verdict: Verdict, record: RefusedRecord): Uint8Arr
 }
 
 /** Yields the refusals whose ids are at least `start` and less than `end`. The order of ids is that of writing. */
-export function* refusalsIn(store: OrderedStore, start = '', end = '~', reverse = false): Generator<StoredRefusal> {
+export function* refusalsIn(
+  store: OrderedStore,
+  start = '',
+  end = UNLISTED,
+  reverse = false,
+): Generator<StoredRefusal> {
   for (const [key, bytes] of store.range(REFUSED + start, REFUSED + end, { reverse }))
     yield readChecksummed(bytes, readRefusal) ?? { ...CORRUPT, id: key.slice(REFUSED.length) };
 }

@@ -4,7 +4,14 @@
  */
 import { Clock } from '../../crdts/clock.ts';
 import type { OrderedStore } from '../../crdts/store.ts';
-import { refusalsIn, refusedDotsOf, type StoredRefusal, stateIn, versionIn } from '../replica/stored-refusals.ts';
+import {
+  refusalsIn,
+  refusedDotsOf,
+  type StoredRefusal,
+  stateIn,
+  UNLISTED,
+  versionIn,
+} from '../replica/stored-refusals.ts';
 import { idle, type Timer } from '../system/timers.ts';
 import type { ObserverSlot } from './observer.ts';
 
@@ -80,6 +87,12 @@ export class Refusals {
   /** The refused records that are not dismissed, oldest first. It is the same array until they change. */
   get list(): readonly StoredRefusal[] {
     return (this.#current.list ??= [...refusalsIn(this.#store as OrderedStore)]);
+  }
+
+  /** The records that the app does not see. Throws if the store has failed or is moving to another tab. */
+  get unlisted(): StoredRefusal[] {
+    const store = this.#store;
+    return store === undefined ? [] : [...refusalsIn(store, UNLISTED, `${UNLISTED}~`)];
   }
 
   /** Deletes the records with these ids, and stores `added`. Resolves when that is durable. Throws `StorageClosed`. */

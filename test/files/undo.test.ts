@@ -4,11 +4,13 @@ import { afterEach, describe, expect, test, vi } from 'vitest';
 import { WebSocket } from 'ws';
 import { HearsayError } from '../../crdts/error.ts';
 import { SYSTEM } from '../../crdts/path.ts';
+import { refusedActions } from '../../src/accounts/index.ts';
 import { open as openPage } from '../../src/browser/open.ts';
 import { filesOf } from '../../src/files/index.ts';
 import { generateKey, issueToken, type OpenOptions, type Store } from '../../src/index.ts';
 import { undoHistory } from '../../src/live/index.ts';
 import { hostOf } from '../../src/live/source.ts';
+import { writtenBackIn } from '../../src/live/written-back.ts';
 import { FileContents } from '../../src/node/file-contents.ts';
 import { CHUNK_BYTES, KEEP_MS } from '../../src/protocol/files.ts';
 import type { AskMember } from '../../src/store/file-access.ts';
@@ -23,7 +25,7 @@ import {
   openProxied,
 } from '../support/files.ts';
 import { fakeLocalStorage } from '../support/local-storage.ts';
-import { afterEachTidy, later, openStore, QUICK, until } from '../support/stores.ts';
+import { afterEachTidy, later, openStore, QUICK, temporaryDir, until } from '../support/stores.ts';
 
 Object.assign(globalThis, { localStorage: fakeLocalStorage(), WebSocket });
 afterEachTidy();
@@ -53,6 +55,12 @@ async function swept(member: Store): Promise<void> {
   await filesOf(member).delete('bait');
   await until(() => !fileRecordsIn(member).includes(bait[0] as string));
 }
+
+const noticesOf = (store: Store): string[] =>
+  refusedActions(store)
+    .get()
+    .map(({ reason, writes }) => `${writes.map(({ key }) => key).join()}: ${reason}`);
+const LOST = 'a/f: Cannot bring back "a/f". Its contents have been freed.';
 
 async function openTab(options: OpenOptions): Promise<Store> {
   const tab = await openPage({ name: `undo ${pageCount}`, ...options });
@@ -178,8 +186,8 @@ describe.each(Object.keys(DEVICES) as (keyof typeof DEVICES)[])('on %s', { timeo
     expect([history.undo(), await read(store)]).toEqual([undefined, 'two']);
   });
 
-  test('a file that somebody else has deleted meanwhile does not stay listed without contents', async () => {
-    const { member, proxy, files, history, goOffline } = await setUp(device);
+  test('a file that somebody else has deleted meanwhile gives way to a notice', async () => {
+    const { member, proxy, store, files, history, goOffline } = await setUp(device);
     await goOffline();
     await files.delete('a/f');
     await history.undo();
@@ -187,6 +195,7 @@ describe.each(Object.keys(DEVICES) as (keyof typeof DEVICES)[])('on %s', { timeo
     await swept(member);
     proxy.mend();
     await eventually(async () => expect([await files.list(), await filesOf(member).list()]).toEqual([[], []]));
+    await eventually(() => expect(noticesOf(store)).toEqual([LOST]));
   });
 
   test('a refused delete leaves the contents, and is no step', async () => {
@@ -205,6 +214,63 @@ describe.each(Object.keys(DEVICES) as (keyof typeof DEVICES)[])('on %s', { timeo
       'one',
     ]);
   });
+});
+
+describe.each(['Node', 'a page'])('an offline undo in %s, followed by a restart', { timeout: 60_000 }, (place) => {
+  test.each([
+    ['keeps the file', { isDeletedTwice: false, isCached: false, hasFiles: true }],
+    ['notices that the contents are gone', { isDeletedTwice: true, isCached: false, hasFiles: true }],
+    ['notices that also if `filesOf` is called later', { isDeletedTwice: true, isCached: false, hasFiles: false }],
+    ['uses the contents that the device has', { isDeletedTwice: true, isCached: true, hasFiles: true }],
+  ])('%s', async (_, { isDeletedTwice, isCached, hasFiles }) => {
+    pageCount++;
+    const { member, proxy } = await openProxied({ pace });
+    await filesOf(member).put('a/f', ONE);
+    const [join, dir] = [[proxy.url], temporaryDir()];
+    const open = (): Promise<Store> => (place === 'Node' ? openStore({ dir, role: 'leaf', join }) : openTab({ join }));
+    const before = await open();
+    await before.synced();
+    if (hasFiles) filesOf(before);
+    if (isCached) await filesOf(before).prefetch('a/f', patient);
+    const history = undoHistory(before);
+    proxy.cut();
+    await until(() => !isOnline(before));
+    await before.delete('a/f');
+    await history.undo();
+    expect([before.has('a/f'), noticesOf(before)]).toEqual([true, []]);
+    await before.close();
+    if (isDeletedTwice) await filesOf(member).delete('a/f');
+    await swept(member);
+
+    proxy.mend();
+    const store = await open();
+    const files = filesOf(store);
+    await until(() => writtenBackIn(store).length === 0);
+    await files.uploaded();
+    await store.synced();
+    await swept(member);
+    const isBack = !isDeletedTwice || (isCached && place === 'a page');
+    expect([await read(store), await read(member), noticesOf(store)]).toEqual(
+      isBack ? ['one', 'one', []] : [undefined, undefined, [LOST]],
+    );
+  });
+});
+
+test('an offline undo is checked again if the member cannot tell whether the contents are gone', async () => {
+  const { member, proxy, store, files, history, goOffline } = await setUp('a leaf in Node');
+  await goOffline();
+  await files.delete('a/f');
+  await history.undo();
+  await filesOf(member).delete('a/f');
+  await swept(member);
+  const { ask } = Object.getOwnPropertyDescriptors(FileContents.prototype);
+  let unsureCount = 0;
+  vi.spyOn(FileContents.prototype, 'ask').mockImplementation(async function (this: FileContents, ...values) {
+    if (values[0].type === 'keep' && ++unsureCount <= 2) return { isGone: false };
+    return (ask.value as FileContents['ask']).apply(this, values);
+  });
+  proxy.mend();
+  await eventually(async () => expect([await files.list(), noticesOf(store)]).toEqual([[], [LOST]]));
 });
 
 test('an undo that does not fit the quota says so, and can be repeated', async () => {
