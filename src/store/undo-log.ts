@@ -53,6 +53,8 @@ export class UndoLog implements Undos {
   #lastNumber = 0;
   #bytes = 0;
   #isWaiting = false;
+  /** Whether notes were added, or a correction has failed, since the last wait began. */
+  #isWaitDue = false;
 
   /** `synced` must call `waitBegins`. */
   constructor(node: Node, engine: Engine, synced: () => Promise<void>) {
@@ -114,11 +116,12 @@ export class UndoLog implements Undos {
   }
 
   async #awaitVerdicts(): Promise<void> {
+    this.#isWaitDue = true;
     if (this.#isWaiting) return;
     this.#isWaiting = true;
     try {
-      for (let awaited = 0; this.#notes.size > 0 && awaited < this.#lastNumber; ) {
-        awaited = this.#lastNumber;
+      while (this.#notes.size > 0 && this.#isWaitDue) {
+        this.#isWaitDue = false;
         await this.#synced();
       }
     } catch {
@@ -134,8 +137,9 @@ export class UndoLog implements Undos {
     return () => {
       try {
         if (this.#notes.size > 0 && lastNumber === this.#lastNumber) this.#settle();
-      } catch {
-        // The store is closing or overloaded. The notes stay for the next wait.
+      } catch (error) {
+        // The notes stay for the next wait. A wait begins with a flush, which ends an overload.
+        if (hasCode(error, ['Overloaded'])) void this.#awaitVerdicts();
       }
     };
   }
