@@ -196,26 +196,33 @@ export class Files {
   }
 
   /**
-   * Deletes the file, and cancels its upload. Works offline. Throws the same errors as any write, but an upload can be
-   * cancelled even if the key may not be written.
+   * Deletes the file, and cancels its upload. Works offline. Throws the same errors as any write, but outside a batch, an
+   * upload can be cancelled even if the key may not be written. In a batch that fails, the upload continues.
    */
   async delete(key: string): Promise<void> {
     const store = this.#store;
     const wasWaiting = this.#page?.uploader.shown.has(key) === true;
+    const source = sourceOf(store);
+    const isInBatch = source.isWriting;
     let cancelled: Promise<void> | undefined;
+    const cancel = (): void => {
+      cancelled = this.#restorer.restore(key, undefined);
+      cancelled.catch(() => {});
+    };
     try {
       const before = this.#restorer.current(key);
       const write = store.batch(() => {
         void store.register(key).delete();
         this.#changed(key, before, undefined);
       });
-      cancelled = this.#restorer.restore(key, undefined);
-      cancelled.catch(() => {});
+      // An enclosing batch may still fail, and the upload may have the only copy of the contents.
+      if (isInBatch) queueMicrotask(source.onWrite((_, ended) => void (ended === write && cancel())));
+      else cancel();
       await write;
     } catch (error) {
       // Not by its class: in a page, the store comes from another bundle.
       const { code } = error as HearsayError;
-      if (code !== 'NotPermitted' && code !== 'OutsideInterests') throw error;
+      if (isInBatch || (code !== 'NotPermitted' && code !== 'OutsideInterests')) throw error;
       await this.#reload();
       // A follower tab learns of the error only after it has cancelled the upload.
       if (this.#page === undefined || !(wasWaiting || this.#page.uploader.shown.has(key))) throw error;

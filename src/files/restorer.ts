@@ -14,7 +14,13 @@ import { sourceOf } from '../live/source.ts';
 import type { FileKeeper } from '../live/undo-files.ts';
 import { unrecorded } from '../live/unrecorded.ts';
 import { forgetWrittenBack, reportLost, type WrittenBack, writtenBackIn } from '../live/written-back.ts';
-import { CANCELLED_IDS_MAX, descriptionIn, type FileDescription } from '../protocol/files.ts';
+import {
+  CANCELLED_IDS_MAX,
+  descriptionIn,
+  type FileDescription,
+  KEEP_OTHERS_BYTES_MAX,
+  KEEP_OTHERS_MAX,
+} from '../protocol/files.ts';
 import type { Store } from '../store/store.ts';
 import { idle } from '../system/timers.ts';
 import { gone, isGone, type Members, type Wait } from './members.ts';
@@ -47,6 +53,8 @@ interface Unkept {
   readonly description: FileDescription;
   /** No member has been connected since its description was deleted. */
   isDeleteUnsent: boolean;
+  /** A request for many files has not kept this one. A request of its own tells why. */
+  needsOwnRequest?: true;
 }
 
 /** A running call of `restore`. */
@@ -115,7 +123,7 @@ export class Restorer implements FileKeeper {
     return unkept?.isDeleteUnsent === true && !this.#isReturning(key) && !this.#parts.members.isAnyConnected;
   }
 
-  /** Waits for a connection, and then asks about one file after the other. */
+  /** Waits for a connection, and then asks for all files to be kept. */
   readonly #askMembers = (): void => {
     if (!this.#parts.members.isAnyConnected) return;
     this.#parts.store.off('status', this.#askMembers);
@@ -126,12 +134,41 @@ export class Restorer implements FileKeeper {
     this.#state = 'asking';
     for (const unkept of this.#unkept.values()) unkept.isDeleteUnsent = false;
     for (const [name, { key, description }] of this.#unkept) {
+      // Members free contents after a minute, which is too short for a round trip per file.
+      for (let group = this.#nextGroup(); group.length > 1; group = this.#nextGroup()) await this.#keepGroup(group);
+      if (!this.#unkept.has(name)) continue;
       // An error shows if the file is brought back.
       await this.#keepOnMember(key, description, Number.POSITIVE_INFINITY).catch(() => {});
       this.#unkept.delete(name);
     }
     this.#state = 'idle';
     await this.#checkAll();
+  }
+
+  /** Returns the oldest files that fit one request. */
+  #nextGroup(): Unkept[] {
+    const group: Unkept[] = [];
+    let bytes = 0;
+    for (const unkept of this.#unkept.values()) {
+      if (unkept.needsOwnRequest) continue;
+      bytes += new TextEncoder().encode(JSON.stringify(idOf(unkept.key, unkept.description))).length + 1;
+      if (group.length > KEEP_OTHERS_MAX || bytes > KEEP_OTHERS_BYTES_MAX) break;
+      group.push(unkept);
+    }
+    return group;
+  }
+
+  async #keepGroup(group: readonly Unkept[]): Promise<void> {
+    const [first, ...others] = group.map(({ key, description }) => idOf(key, description));
+    if (first === undefined) return;
+    const wait = { timeoutMs: Number.POSITIVE_INFINITY, signal: this.#parts.closed };
+    const answer = await this.#parts.members
+      .attempt(first.key, wait, (ask) => ask({ ...first, type: 'keep', others }))
+      .catch(() => undefined);
+    for (const [index, unkept] of group.entries()) {
+      if (answer?.kept?.[index] === true) this.#unkept.delete(nameOf(unkept.key, unkept.description.file));
+      else unkept.needsOwnRequest = true;
+    }
   }
 
   #keepOnMember(key: string, description: FileDescription, timeoutMs: number): Promise<void> {

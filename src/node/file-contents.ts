@@ -88,6 +88,11 @@ export class FileContents {
         await this.#commit(request, descriptionIn(request.description) as FileDescription, asker);
         return {};
       case 'keep':
+        if (request.others !== undefined) {
+          // The writes share a commit. A plain `keep` reports why a file was not kept.
+          const keeps = [request, ...request.others].map((id) => this.#keep(id, asker).catch(() => false));
+          return { kept: await Promise.all(keeps) };
+        }
         // The leaf may delete a description whose contents are gone, so a member that lags behind must not say so.
         return { isGone: !(await this.#keep(request, asker)) && hasHeardAll(this.#node) };
       case 'restore': {

@@ -123,7 +123,9 @@ export class FileServer {
     const refusal = this.#admission.refusalOf(grant);
     if (refusal !== undefined) throw refusal;
     const isRead = request.type === 'hashes' || request.type === 'read' || request.type === 'current';
-    if ((isRead ? grant.prefixes : writableOf(grant)).some((prefix) => request.key.startsWith(prefix))) return request;
+    const prefixes = isRead ? grant.prefixes : writableOf(grant);
+    const ids = [request, ...(request.type === 'keep' ? (request.others ?? []) : [])];
+    if (ids.every(({ key }) => prefixes.some((prefix) => key.startsWith(prefix)))) return request;
     throw new HearsayError('NotPermitted', "This leaf's token is read-only or does not cover the key.");
   }
 }

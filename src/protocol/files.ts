@@ -29,6 +29,10 @@ export const REQUESTS_MAX = 8;
 /** How long the contents of a deleted or replaced file are kept for an undo. */
 export const KEEP_MS = 24 * 3_600_000;
 
+/** The most `others` in a `keep` request, and their size as JSON. With the longest key, the request fits one frame. */
+export const KEEP_OTHERS_MAX = 255;
+export const KEEP_OTHERS_BYTES_MAX = 48_000;
+
 /** The most file ids in a `cancel` request. */
 export const CANCELLED_IDS_MAX = 16;
 
@@ -61,7 +65,9 @@ export type FileRequest = ContentsId &
   /** `description` lets the member refuse the file before it is sent. Earlier versions omit it. */
   (
     | { readonly type: 'begin'; readonly description?: FileDescription }
-    | { readonly type: 'hashes' | 'current' | 'keep' }
+    | { readonly type: 'hashes' | 'current' }
+    /** `others` are further files to keep. Earlier versions ignore them. */
+    | { readonly type: 'keep'; readonly others?: readonly ContentsId[] }
     | { readonly type: 'write' | 'read'; readonly index: number }
     | { readonly type: 'commit' | 'restore'; readonly description: FileDescription }
     /** Frees an unfinished upload. Also deletes the key if it describes one of the files in `deletes`. */
@@ -75,6 +81,8 @@ export interface FileAnswer {
   readonly isCurrent?: boolean;
   /** For `keep` and `restore`: the member does not have the contents. */
   readonly isGone?: boolean;
+  /** For `keep` with `others`, instead of `isGone`: whether the request's own file and each of the others is kept. */
+  readonly kept?: readonly boolean[];
   /** For `hashes` and `read`. */
   readonly bytes?: Uint8Array;
 }
@@ -109,9 +117,11 @@ export type FileHeader = Readonly<Record<string, unknown>>;
 /** Returns the request in a header, or undefined if it is invalid or of an unknown type. */
 export function requestIn(header: FileHeader): FileRequest | undefined {
   const request = header as unknown as FileRequest;
-  const isNamed = typeof request.key === 'string' && matches(ID, request.file) && matches(HASH, request.hash);
-  return isNamed && hasValidFields(request) ? request : undefined;
+  return isContentsId(request) && hasValidFields(request) ? request : undefined;
 }
+
+const isContentsId = (id: ContentsId | null): boolean =>
+  typeof id?.key === 'string' && matches(ID, id.file) && matches(HASH, id.hash);
 
 function hasValidFields(request: FileRequest): boolean {
   switch (request.type) {
@@ -119,8 +129,11 @@ function hasValidFields(request: FileRequest): boolean {
       return request.description === undefined || isDescribed(request, request.description);
     case 'hashes':
     case 'current':
-    case 'keep':
       return true;
+    case 'keep': {
+      const { others = [] } = request;
+      return Array.isArray(others) && others.length <= KEEP_OTHERS_MAX && others.every(isContentsId);
+    }
     case 'write':
     case 'read':
       return isUpTo(chunkCountOf(FILE_BYTES_MAX) - 1, request.index);

@@ -94,6 +94,27 @@ test('offline, a replacement or a delete cancels the upload, and a later file of
   await eventually(() => expect(fileRecordsIn(member)).toHaveLength(6));
 });
 
+test.each(['leader', 'follower'])('in a %s tab, a delete cancels no upload unless its batch succeeds', async (role) => {
+  const { member, proxy, newTab } = await setUp();
+  proxy.cut();
+  if (role === 'follower') await newTab();
+  const tab = await newTab();
+  const files = filesOf(tab);
+  for (const key of ['spared', 'deleted']) await files.put(key, contentsOf(10));
+  const deletes: Promise<void>[] = [];
+  const aborted = (): never => {
+    deletes.push(files.delete('spared'));
+    throw new Error('Aborted.');
+  };
+  expect(() => tab.batch(aborted)).toThrow('Aborted.');
+  void tab.batch(() => void deletes.push(files.delete('deleted')));
+  expect(await Promise.allSettled(deletes)).toMatchObject([{ status: 'rejected' }, { status: 'fulfilled' }]);
+  expect((await files.list()).map(({ key }) => key)).toEqual(['spared']);
+  proxy.mend();
+  await files.uploaded();
+  expect([await read(member, 'spared'), member.has('deleted')]).toEqual([digestOf(contentsOf(10)), false]);
+});
+
 test('a delete during the upload leaves nothing, here or on the member', async () => {
   const { member, newTab, database, blockCount } = await setUp({ pace: QUICK });
   const files = filesOf(await newTab());
