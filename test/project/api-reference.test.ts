@@ -4,6 +4,7 @@ import { posix } from 'node:path';
 import { parseSync } from 'vite';
 import { expect, test } from 'vitest';
 import { open } from '../../src/index.ts';
+import { entryPoints } from '../support/public-types.ts';
 
 const read = (path: string): string => readFileSync(new URL(`../../${path}`, import.meta.url), 'utf8');
 
@@ -28,14 +29,7 @@ function exportsOf(path: string): string[] {
     );
 }
 
-const { exports } = JSON.parse(read('package.json')) as { exports: Record<string, { types?: string }> };
-const entries = Object.entries(exports).flatMap(([name, { types }]) =>
-  types === undefined
-    ? []
-    : [[`hearsay${name.slice(1)}`, types.replace('./dist/', '').replace('.d.ts', '.ts')] as const],
-);
-
-test.each(entries)('%s: every export is in its section, or in that of the store', (name, path) => {
+test.each(entryPoints())('%s: every export is in its section, or in that of the store', (name, path) => {
   const names = exportsOf(path);
   expect(names).not.toEqual([]);
   expect(sections.has(name)).toBe(true);
