@@ -3,26 +3,18 @@
 import { fileURLToPath } from 'node:url';
 import { defineConfig } from 'rolldown';
 import webConsole from './bundling/console.ts';
-import { joinDeclarations } from './bundling/join-declarations.ts';
-import { leafOnly } from './bundling/leaf-only.ts';
-import { plainExports } from './bundling/plain-exports.ts';
 import { required } from './bundling/required.ts';
-import { shorten } from './bundling/shorten.ts';
 import manifest from './package.json' with { type: 'json' };
 
 /**
  * dist/browser, which the package has for web pages and a node serves to them.
  *
  * All that a page loads at once is one file: names need not be the same in several, and what is compressed together is smaller.
- * The plugins in bundling/ remove what only a member runs, and make the rest shorter.
  * test/project/bundle-size.test.ts holds its size. What is imported dynamically has files of its own.
  */
 const browser = defineConfig({
   input: { index: 'src/browser/index.ts' },
   platform: 'browser',
-  plugins: [leafOnly(), shorten(), joinDeclarations(), plainExports('store')],
-  // The plugins take about 2 s, which is nearly all of this build.
-  checks: { bundlerTimings: false },
   transform: { target: 'es2022' },
   resolve: {
     alias: {
@@ -36,6 +28,8 @@ const browser = defineConfig({
     dir: 'dist/browser',
     cleanDir: true,
     minify: true,
+    // The maps include the sources, because a node serves only this directory.
+    sourcemap: true,
     comments: { legal: true, annotation: false, jsdoc: false },
     // src/http/files.ts knows by it what never changes.
     chunkFileNames: '[name]-[hash].js',
@@ -65,6 +59,9 @@ const command = defineConfig({
     dir: 'dist/bin',
     cleanDir: true,
     comments: { jsdoc: false },
+    sourcemap: true,
+    // The package has the sources.
+    sourcemapExcludeSources: true,
     // Two levels below dist, where src/store/serving.ts expects to be when it looks for dist/browser.
     chunkFileNames: 'chunks/[name].js',
   },

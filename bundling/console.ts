@@ -48,6 +48,7 @@ export default defineConfig({
     dir: 'dist/console',
     cleanDir: true,
     minify: true,
+    sourcemap: true,
     comments: false,
     postBanner: '/*! Includes htm, Preact, uPlot and uqr. See licenses.txt. */',
   },

@@ -27,7 +27,7 @@ function app(): string {
 
 test('the console is at most 84 kB gzipped, and has the notices of its packages', () => {
   const dir = new URL('../../dist/console/', import.meta.url);
-  const loaded = readdirSync(dir).filter((name) => name !== 'licenses.txt');
+  const loaded = readdirSync(dir).filter((name) => name !== 'licenses.txt' && !name.endsWith('.map'));
   expect(loaded).toContain('console.js');
   const bytes = loaded.reduce((sum, name) => sum + gzipSync(readFileSync(new URL(name, dir))).length, 0);
   expect(bytes).toBeLessThanOrEqual(84_000);

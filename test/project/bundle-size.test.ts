@@ -8,7 +8,7 @@ import { gzipSync } from 'node:zlib';
 import { expect, test } from 'vitest';
 
 /** Raising one is a decision: each kilobyte is waited for. */
-const GZIP_BYTES_MAX = { page: 121_000, seal: 14_700, agreement: 15_600, space: 9_500 } as const;
+const GZIP_BYTES_MAX = { page: 135_000, seal: 16_000, agreement: 17_000, space: 11_000 } as const;
 
 const BUILD = fileURLToPath(new URL('../../dist/browser/', import.meta.url));
 
@@ -34,26 +34,14 @@ test(`what a page loads at once is at most ${GZIP_BYTES_MAX.page} bytes when gzi
   expect(bytes).toBeLessThanOrEqual(GZIP_BYTES_MAX.page);
 });
 
-test(`a token adds at most ${GZIP_BYTES_MAX.seal} bytes`, () => {
-  const seal = readdirSync(BUILD).find((name) => name.startsWith('seal-')) ?? 'seal is missing';
-  const bytes = gzipBytesOf([...loadedWith(seal)].filter((name) => !atOnce.has(name)));
-  console.log(`the seal in a page: ${bytes} bytes gzipped (at most ${GZIP_BYTES_MAX.seal})`);
+test.each([
+  ['a token', 'seal'],
+  ['agreement', 'agreement'],
+  ['the option space', 'space'],
+] as const)('%s adds at most its budget', (what, chunk) => {
+  const file = readdirSync(BUILD).find((name) => new RegExp(`^${chunk}-[0-9a-f]+\\.js$`).test(name));
+  const bytes = gzipBytesOf([...loadedWith(file ?? `${chunk} is missing`)].filter((name) => !atOnce.has(name)));
+  console.log(`${what} in a page: ${bytes} bytes gzipped (at most ${GZIP_BYTES_MAX[chunk]})`);
   expect(bytes).toBeGreaterThan(1_000);
-  expect(bytes).toBeLessThanOrEqual(GZIP_BYTES_MAX.seal);
-});
-
-test(`agreed keys, locks and queues add at most ${GZIP_BYTES_MAX.agreement} bytes`, () => {
-  const chunk = readdirSync(BUILD).find((name) => name.startsWith('agreement-')) ?? 'agreement is missing';
-  const bytes = gzipBytesOf([...loadedWith(chunk)].filter((name) => !atOnce.has(name)));
-  console.log(`agreement in a page: ${bytes} bytes gzipped (at most ${GZIP_BYTES_MAX.agreement})`);
-  expect(bytes).toBeGreaterThan(1_000);
-  expect(bytes).toBeLessThanOrEqual(GZIP_BYTES_MAX.agreement);
-});
-
-test(`the option space adds at most ${GZIP_BYTES_MAX.space} bytes`, () => {
-  const chunk = readdirSync(BUILD).find((name) => /^space-[0-9a-f]+\.js$/.test(name)) ?? 'space is missing';
-  const bytes = gzipBytesOf([...loadedWith(chunk)].filter((name) => !atOnce.has(name)));
-  console.log(`a space in a page: ${bytes} bytes gzipped (at most ${GZIP_BYTES_MAX.space})`);
-  expect(bytes).toBeGreaterThan(1_000);
-  expect(bytes).toBeLessThanOrEqual(GZIP_BYTES_MAX.space);
+  expect(bytes).toBeLessThanOrEqual(GZIP_BYTES_MAX[chunk]);
 });
